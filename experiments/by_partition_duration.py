@@ -24,6 +24,13 @@ METRICS = [
     "stale_read_fraction_during",
     "lost_write_time",
 ]
+AVAILABLE = 0.95
+# What a database can give up, and the condition under which a trial shows that.
+GIVEN_UP = {
+    "availability": pl.min_horizontal("^availability_during(_minority|_majority)?$") < AVAILABLE,
+    "fresh reads": pl.col("stale_reads_ordered_during") > 0,
+    "acknowledged writes": pl.col("lost_writes") > 0,
+}
 
 
 def database(label: str, policy: str, **settings: str) -> capray.Variant:
@@ -71,23 +78,34 @@ def build_sweep(small: bool, *, nodes=(5,), durations=()) -> capray.Sweep:
     )
 
 
+def describe_sacrifices(label: str, trials: pl.DataFrame) -> str:
+    """Say what one configuration gave up, each with the shortest partition that showed it."""
+    firsts = {
+        name: trials.filter(condition)["duration_us"].min() for name, condition in GIVEN_UP.items()
+    }
+    seen = [f"{name} at {us / 1e6:g} s" for name, us in firsts.items() if us is not None]
+    text = f"{label} gave up {' and '.join(seen) or 'nothing that a trial showed'}"
+    # The mean is "0" only if every trial rules out a loss.
+    if firsts["acknowledged writes"] is None and capray.format_mean(trials, "lost_writes") != "0":
+        text += ", and may have lost writes"
+    return f"{text}."
+
+
 def answer(results: capray.Results) -> str:
-    """Count the configurations with each anomaly, and give the shortest partitions that lost writes."""
-    trials = results.frame()
-    if not trials["duration_us"].max():
+    """Say what each configuration gives up, and from which duration of the partition."""
+    trials = results.frame().filter(pl.col("duration_us") > 0)
+    if trials.is_empty():
         return ""  # Without a partition, the general summary is printed.
-    stale = trials.filter(pl.col("stale_reads_ordered_during") > 0)
-    lossy = trials.filter(pl.col("lost_writes") > 0).sort("duration_us", "label")
-    finding = (
-        f"Partitions of up to {trials['duration_us'].max() / 1e6:g} s showed stale reads in "
-        f"{stale['label'].n_unique()} of {trials['label'].n_unique()} configurations, and lost "
-        f"writes in {lossy['label'].n_unique()}."
+    lines = [
+        describe_sacrifices(label, own)
+        for [label], own in trials.group_by("label", maintain_order=True)
+    ]
+    lines.append(
+        f"Each time is the shortest partition that showed this, and the longest lasted "
+        f"{trials['duration_us'].max() / 1e6:g} s. Availability means {AVAILABLE:.0%} on both sides."
     )
-    lines = [finding]
-    for [label], own in lossy.group_by("label", maintain_order=True):
-        lines.append(f"The first loss was seen at {own['duration_us'][0] / 1e6:g} s for {label}.")
     after_s = results.manifest()["spec"]["after_us"] / 1e6
-    return "\n".join([*lines, f"The clients continued for {after_s:g} s after the heal."])
+    return "\n".join(lines) + f" The clients continued for {after_s:g} s after the heal."
 
 
 if __name__ == "__main__":

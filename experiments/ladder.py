@@ -14,8 +14,8 @@ replay its trial. A level that held only means that these trials did not violate
 
 In the JSON output, `published` is the level that the database's documentation promises under the
 fault. The report cites the source. `within` is false if a trial violated that level or lost an
-acknowledged write that must be kept. It is null if the checkers could not decide, and true
-otherwise. `low` and `high` are the weakest and the strongest level of a single trial.
+acknowledged write that must be kept. It is null if the trials or the checkers could not decide, and
+true otherwise. `low` and `high` are the weakest and the strongest level of a single trial.
 
 To adapt a copy, edit the constants at its top.
 

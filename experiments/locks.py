@@ -10,7 +10,7 @@ protected resource checks can keep the first client out (Kleppmann, "How to do d
 
 Each expected value is the middle of the range of 3 to 6 of our runs with real servers and clients:
 etcd 3.4.23 with concurrency.Mutex, and ZooKeeper 3.8.0 with kazoo's Lock. Those runs used leases
-and sessions of 10 s and a network partition of 30 s, so other durations are not compared with them.
+and sessions of 10 s and a network partition of 30 s, and an edited scenario is not compared with them.
 
 To adapt a copy, edit the constants at its top.
 
@@ -49,7 +49,6 @@ HOLDER = NODES  # The hosts of clients are numbered after the nodes.
 
 
 QUORUM = {"replication_factor": NODES, "read_consistency": "QUORUM", "write_consistency": "QUORUM"}
-# The report compares a lock with real servers by its name, so rename a lock whose settings you change.
 STORES = (
     LockConfig("ZooKeeper; the holder stops when its connection is lost", "zookeeper"),
     LockConfig(

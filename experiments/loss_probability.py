@@ -18,9 +18,7 @@ import capray
 from capray.addons.builtin_studies.partition_sweep import SET_UPS
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
-from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of
-from capray.measures.readings import GROWTH_NOTE
+from capray.measures.readings import GROWTH_NOTE, read
 from capray.plotting.data.curves import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.plotting.data.plot_series import normalize_rows
 from capray.plotting.figures.static.curves_svg import draw_curves_svg
@@ -66,8 +64,8 @@ def build_sweep(small: bool, *, policy=(), nodes=(5,), durations=()) -> capray.S
 
 
 def may_hide_loss(trial: Row) -> bool:
-    """Return whether a trial showed no loss, but ended too early to rule one out."""
-    return Anomaly.LOST_WRITES in findings_of(trial).unchecked
+    """Return whether a trial showed no loss, but cannot rule one out."""
+    return not has_lost_writes(trial) and read(trial, "lost_writes").exact is None
 
 
 def group_trials(results: capray.Results) -> dict[str, list[Row]]:
@@ -110,8 +108,8 @@ def answer(results: capray.Results) -> str:
     for name in (name for name in groups if name not in lossy):
         own = groups[name]
         tried = f"in partitions of up to {max(trial['duration_us'] for trial in own) / 1e6:g} s"
-        if unsettled := sum(map(may_hide_loss, own)):
-            reason = f"{unsettled} of {format_count(len(own), 'trial')} had not settled"
+        if undecided := sum(map(may_hide_loss, own)):
+            reason = f"{undecided} of {format_count(len(own), 'trial')} could not rule out a loss"
             sentences.append(
                 f"It is unknown whether {name} loses writes {tried}, because {reason}."
             )
@@ -142,7 +140,7 @@ def loss_curves(results: capray.Results) -> Curves:
     if at_risk := sum(map(may_hide_loss, rows)):
         caption += (
             f" The fractions are lower bounds, because {at_risk} of the trials without a loss"
-            " had not settled."
+            " could not rule one out."
         )
     return build_curves(named, results.manifest(), [LOST_A_WRITE], TITLE)._replace(caption=caption)
 

@@ -36,6 +36,7 @@ from capray.addons.builtin_studies.members_outcomes import (
     ReplacementCase,
     case_of,
     outcome_of,
+    read_pause,
     row_of,
 )
 from capray.addons.builtin_studies.members_report import (
@@ -286,7 +287,10 @@ def answer_of(
         "trials": len(rows),
         "alike": outcomes.count(outcome),
     }
-    return Answer(measure="outcome", simulated=outcome.name, place=label, about=about)
+    pauses = tuple(read_pause(row) for row, own in zip(rows, outcomes) if own is outcome)
+    return Answer(
+        measure="outcome", simulated=outcome.name, place=label, about=about, readings=pauses
+    )
 
 
 def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
@@ -306,7 +310,8 @@ the first step at {STEP_1} s and the second step at {STEP_2} s. The new server's
 {STARTS} s after it is added, as happens if its configuration is missing or wrong at first. At
 {LAST_LOSS} s, the current leader fails too. "No spare left" means that some key accepted no write
 from {RECOVERS} s to {END - LAST_LOSS} s after this last failure. A cell shows its worst trial, and
-(2/5) means that two of five trials had that outcome.</p>
+(2/5) means that two of five trials had that outcome. "Unknown" means that the clients wrote too
+rarely to tell an outage from idle time.</p>
 <p>etcd and ZooKeeper's reconfig reject a change that would make them unavailable. The
 administrator then repeats the addition after the second step.</p>"""
 

@@ -6,7 +6,8 @@ topologies for 60 s each, and places them relative to the current leader. Three 
 Liveness in the face of Network Faults" by Howard and Abraham (2020).
 
 In the JSON output, `published` is the outcome that these sources report, and `within` says whether
-the simulation had the same outcome. The report names the protocol rule that decides each outcome.
+the simulation had the same outcome. An edited scenario is not compared with them. The report names
+the protocol rule that decides each outcome.
 
 To adapt a copy, edit the constants at its top.
 
@@ -25,9 +26,9 @@ from typing import Any, NamedTuple
 from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.partial_partition_outcomes import (
     COLUMNS,
-    PUBLISHED,
     OutcomeCell,
     Shape,
+    published_outcome,
     row_of,
 )
 from capray.addons.builtin_studies.partial_partition_report import (
@@ -53,9 +54,11 @@ from capray.addons.builtin_studies.partial_partition_rules import (
 )
 from capray.common.plain_data import Row
 from capray.errors import show_us
+from capray.measures.readings import combine
 from capray.sweep.study_framework.measured_vs_published import describe_agreement, group_by
 from capray.sweep.study_framework.study import select_names
 from capray.sweep.study_framework.table_rows import select_table_rows
+from capray.sweep.study_framework.trial_readings import may_hide, read_trial
 
 
 class Policy(NamedTuple):
@@ -70,7 +73,7 @@ class Policy(NamedTuple):
         return f"{self.name} | {shape.name}"
 
 
-# The published outcomes and the deciding rules belong to these names, so rename a row that you change.
+# The deciding rules belong to these names, so rename a row that you change.
 POLICIES = (
     Policy(OMNI, "omnipaxos", {}),
     Policy(PAPER, "omnipaxos", {"election": "paper"}),
@@ -152,8 +155,11 @@ def build_outcome_cells(rows: Iterable[Row]) -> list[OutcomeCell]:
                 for name in ("nodes_served", "silence_us", "changes")
             )
             place = (policy.name, shape.name, shape.nodes, outcome, alike, len(trials))
-            published = PUBLISHED.get(place[:2])
-            table.append(OutcomeCell(*place, served, silent_us / 1_000_000, changes, published))
+            means = (served, silent_us / 1_000_000, changes)
+            published = published_outcome(policy.name, shape.name, trials)
+            outage = combine(read_trial(row, "gap_write_us", scale=1e-6) for row in typical)
+            open_losses = sum(may_hide(row, "lost_writes") for row in typical)
+            table.append(OutcomeCell(*place, *means, published, outage, open_losses))
     return table
 
 

@@ -18,18 +18,19 @@ from itertools import product
 from typing import Any, NamedTuple
 
 import capray
+from capray.addons.builtin_studies.real_comparison import is_measured_scenario
 from capray.common.atomic_write import write_file
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, join_names
-from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of
+from capray.measures.readings import Kind, combine, mark_bound, read
 from capray.plotting.figures.static.cost_bars import CostRow, draw_cost_bars
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.pages.stored_answer import digest_stamp
-from capray.plotting.prose.unsettled_trials import can_grow
+from capray.plotting.prose.mean_text import IN_SCRIPT
 from capray.record.stored_records import find_real_results
 from capray.sweep.anomalous_trials import has_lost_writes
 from capray.sweep.selection import select_configurations
+from capray.sweep.study_framework.trial_readings import number_of
 
 
 class Database(NamedTuple):
@@ -145,6 +146,8 @@ def cost_rows(results: capray.Results, rows: dict[str, Any]) -> list[CostRow]:
     real_path = find_real_results(results.path, "planned-restarts")
     real = list(capray.Results(real_path).ordered()) if real_path else []
     simulated = list(results.ordered())
+    scenarios = {trial["scenario"] for trial in simulated}
+    real = [trial for trial in real if is_measured_scenario(scenarios, [trial])]
     return [
         CostRow(
             database.name,
@@ -188,21 +191,24 @@ def draw_overlap_plot(results: capray.Results) -> str:
     return draw_cost_bars(rows, "What a network partition costs during a rolling restart", caption)
 
 
-def format_longest_outage(trials: Sequence[Row]) -> str:
-    """Return the longest write outage of these trials, with "or more" if one was not over."""
-    if any(trial[OUTAGE] is None for trial in trials):
+def format_longest_outage(trials: Sequence[Row], exact: str = "{}") -> str:
+    """Return the longest write outage, with "or more" or "or less", or else in the form `exact`."""
+    readings = [read(trial, OUTAGE) for trial in trials]
+    if any(number_of(reading) is None for reading in readings):
         return "an unknown time"
-    is_open = can_grow(trials, OUTAGE)
-    return format_duration(max(trial[OUTAGE] for trial in trials)) + (" or more" if is_open else "")
+    longest = combine(readings, max)
+    kind = Kind.AT_LEAST if longest.never_ended else longest.kind
+    text = format_duration(max(map(number_of, readings)))
+    return exact.format(text) if kind is Kind.EXACT else mark_bound(text, kind, IN_SCRIPT)
 
 
 def describe_outages(rows: Sequence[CostRow]) -> str:
     """Give the longest write outage of one procedure in the worst database and in the others."""
     *others, worst = sorted(rows, key=lambda row: max(it[OUTAGE] or 0 for it in row.simulated))
-    text = f"up to {format_longest_outage(worst.simulated)} in {worst.database}"
+    text = f"{format_longest_outage(worst.simulated, 'up to {}')} in {worst.database}"
     if trials := [trial for row in others for trial in row.simulated]:
         place = "the other databases" if others[1:] else others[0].database
-        text += f" and {format_longest_outage(trials)} in {place}"
+        text += f" and {format_longest_outage(trials, 'up to {}')} in {place}"
     return text
 
 
@@ -210,7 +216,7 @@ def describe_losses(planned: Sequence[CostRow]) -> Iterator[str]:
     """Yield the sentences that say which databases lost writes, or may yet have lost some."""
     trials = [(row.database, trial) for row in planned for trial in row.simulated]
     lossy = {name for name, trial in trials if has_lost_writes(trial)}
-    unknown = {name for name, it in trials if Anomaly.LOST_WRITES in findings_of(it).unchecked}
+    unknown = {name for name, trial in trials if read(trial, "lost_writes").exact is None}
     if lossy:
         yield f"Planned procedures lost acknowledged writes in {join_names(sorted(lossy))}."
     if unknown - lossy:

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.extended
 EXPERIMENTS = Path(__file__).parents[2] / "experiments"
 # For each script, how its answer begins at the small scale.
 EXAMPLES = {
-    "by_partition_duration": "Partitions of up to 5 s showed stale reads in 1 of 6",
+    "by_partition_duration": "Cassandra ONE, RF=n gave up ",
     "cassandra_repair": "Replicas converged in 2 of 2 trials with hints and read repair, and in 0 of",
     "timeout_vs_failover": "A failover took ",
 }

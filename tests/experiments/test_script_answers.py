@@ -73,14 +73,26 @@ def test_two_nodes_get_no_verdict_from_a_partition_within_the_timeout():
 
 
 def test_long_partitions_lose_writes():
-    assert "lost writes in 3.\nThe first loss was seen at 16 s" in answer("by_partition_duration")
+    [mysql] = [it for it in answer("by_partition_duration").splitlines() if "MySQL" in it]
+    assert mysql.endswith("acknowledged writes at 16 s.")
 
 
 def test_an_answer_without_a_loss_names_the_longest_partition_and_guesses_no_reason():
     trials = stored("by_partition_duration").filter(duration="5s")
-    finding, _ = answer("by_partition_duration", trials).splitlines()
-    assert finding.startswith("Partitions of up to 5 s")
-    assert finding.endswith("lost writes in 0.")
+    text = answer("by_partition_duration", trials)
+    assert "the longest lasted 5 s" in text
+    assert "acknowledged writes" not in text
+
+
+def test_trials_without_a_successful_write_rule_out_no_loss():
+    trials = stored("by_partition_duration").filter(policy="etcd")
+    no_write = trials.with_columns(availability_write=0.0)
+    assert "may have lost" not in answer("by_partition_duration", trials)
+    assert "may have lost" in answer("by_partition_duration", no_write)
+    no_write = stored("loss_probability").with_columns(availability_write=0.0, lost_writes=0)
+    assert "lost no" not in answer("loss_probability", no_write)
+    no_write = stored("planned_restarts").with_columns(availability_write=0.0, lost_writes=0)
+    assert "lost no" not in answer("planned_restarts", no_write)
 
 
 def test_cassandra_converges_with_repair():

@@ -7,9 +7,11 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import require_enough_trials
+from capray.addons.builtin_studies.real_comparison import (
+    is_measured_scenario,
+    require_enough_trials,
+)
 from capray.common.plain_data import Row
-from capray.errors import duration_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Record
@@ -19,7 +21,18 @@ from capray.sweep.grid import Sweep
 from capray.sweep.run import build_default_row
 from capray.sweep.study_framework.measured_vs_published import REAL_SERVERS, Answer
 
-MEASURED_DURATION = "30s"
+# The digests of the scenarios that repeat the real runs.
+MEASURED_SCENARIOS = {
+    ("etcd", "the holder is cut off"): "cdbb4bb7d8405571e14a16588f53ea2c",
+    (
+        "ZooKeeper; the holder stops when its connection is lost",
+        "the holder is cut off",
+    ): "9ff00729a67a3e07e1e3f75ccabc7f65",
+    (
+        "ZooKeeper; the holder stops when its session is lost",
+        "the holder is cut off",
+    ): "9192389f9c04733b463a1f9f795b3884",
+}
 # For each (store, event) and metric, the minimum and maximum of the real runs in seconds.
 MEASURED: dict[tuple[str, str], dict[str, tuple[float, float]]] = {
     ("etcd", "the holder is cut off"): {"next_s": (7.5, 10.2), "both_s": (0, 0.7)},
@@ -53,7 +66,6 @@ def row_of(scenario: Scenario, record: Record) -> Row:
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
     """Return the time until the waiting client gets the lock, and the time with two holders."""
-    as_measured = duration_us(sweep.grids[0].durations[0]) == duration_us(MEASURED_DURATION)
     answers = []
     for variant in sweep.variants:
         store, event = variant.about["store"], variant.about["event"]
@@ -63,7 +75,9 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
             answer = summarize_range(
                 measure, seconds, variant.label, metric_title=title, store=store, event=event
             )
-            if as_measured and (store, event) in MEASURED:
+            if (digest := MEASURED_SCENARIOS.get((store, event))) and is_measured_scenario(
+                [digest], trials
+            ):
                 answer = _compare_with_real(answer, *MEASURED[store, event][measure])
             answers.append(require_enough_trials(answer, len(trials)))
     return answers

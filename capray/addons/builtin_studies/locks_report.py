@@ -62,7 +62,7 @@ def describe_overlaps(overlaps: Sequence[Answer], lasts_s: float, after_s: float
         for event, group in group_by(broken, lambda answer: answer["event"]).items()
     ]
     return (
-        f"With <b>{len({answer['store'] for answer in broken})} of {locks}</b>, "
+        f"Yes. With <b>{len({answer['store'] for answer in broken})} of {locks}</b>, "
         "two clients held the lock at once, "
         f"for up to <b>{format_rounded(max(answer['most'] for answer in broken))} s</b>. "
         f"That happened {join_names(faults)}. {watched}"

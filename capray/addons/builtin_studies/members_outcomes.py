@@ -9,15 +9,14 @@ from msgspec.structs import replace
 
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT
-from capray.measures.inputs.phases import FaultTimeline
-from capray.measures.inputs.trial_data import TrialData
-from capray.measures.service.outages import OutageFinder
-from capray.measures.service.request_gaps import Outage
+from capray.measures.measure import measure
+from capray.measures.readings import Kind, Reading, flag_metric_of, is_needed_for_readings
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.sweep.run import build_default_row
 from capray.sweep.study_framework.measured_vs_published import Answer
+from capray.sweep.study_framework.trial_readings import read_trial
 
 RECOVERS = 10  # A write must succeed more than this many seconds after the last failure.
 ADD, REMOVE = "add first", "remove first"
@@ -52,58 +51,79 @@ class Outcome(NamedTuple):
 GOES_ON = Outcome("goes on", "stays available and survives another failure", DARK["answered"])
 REFUSED = Outcome("refused", "rejects the first step and stays available", LIGHT["warn"])
 NEXT_LOSS = Outcome("next loss", "stays available until another failure", DARK["stale"])
+UNKNOWN = Outcome("unknown", "has too few writes to tell", LIGHT["paper"])
 STOPS = Outcome("stops", "has a write outage during the replacement", LIGHT["rule"])
 # The outcomes from the best to the worst.
-OUTCOMES = {outcome.name: outcome for outcome in (GOES_ON, REFUSED, NEXT_LOSS, STOPS)}
+OUTCOMES = {outcome.name: outcome for outcome in (GOES_ON, REFUSED, NEXT_LOSS, UNKNOWN, STOPS)}
+OUTAGE = "gap_write_us"
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """Compute a trial's standard metrics and four more columns.
+    """Compute a trial's standard metrics and further columns.
 
-    They hold the write outage before the last failure and whether it ended, the writes that
-    succeeded after that failure, and the reason if the first step was rejected.
+    They hold the write outage before the last failure with its flags, the writes that succeeded
+    after that failure, and the reason if the first step was rejected.
     """
     last_loss_us = scenario.faults[-1].at_us
-    outage = _find_outage_until(record, last_loss_us - scenario.workload.deadline_us)
+    earlier = _measure_until(record, last_loss_us - scenario.workload.deadline_us)
     first_step_us = min(fault.at_us for fault in scenario.faults if fault.kind in ("add", "remove"))
     first = next(fault for fault in record.faults if fault.at == first_step_us)
     return {
         **build_default_row(scenario, record),
-        "beside_pause_s": outage.length_us / SECOND,
-        "beside_pause_ended": outage.ended,
+        "beside_pause_s": (earlier[OUTAGE] or 0) / SECOND,
+        "beside_pause_ended": not read_trial(earlier, OUTAGE).never_ended,
+        "beside_pause": {
+            column: value
+            for column, value in earlier.items()
+            if column == OUTAGE or is_needed_for_readings(column)
+        },
         "beside_end": _count_writes_after(record, last_loss_us + RECOVERS * SECOND),
         "beside_refused": first.note,
     }
 
 
-def _find_outage_until(record: Record, until_us: int) -> Outage:
-    """Return the standard write outage of the requests before `until_us`.
+def _measure_until(record: Record, until_us: int) -> Row:
+    """Return the standard metrics of the requests before `until_us`.
 
     The new server's clients do not count, because their requests fail until it has joined.
     """
     new = record.nodes - 1
     history = [op for op in record.history if op.invoke < until_us and op.node != new]
     faults = [fault for fault in record.faults if fault.at < until_us]
-    earlier = replace(record, history=history, faults=faults, versions=None)
-    seen = TrialData(history, FaultTimeline(faults, record.nodes), record=earlier)
-    outage = OutageFinder(seen).write_outage
-    assert outage is not None, "the clients write after the first failure"
-    return outage
+    return measure(replace(record, history=history, faults=faults, versions=None, unsettled=[]))
 
 
-def _count_writes_after(record: Record, since_us: int) -> int:
-    """Count the successful writes after `since_us`, or return 0 if some key accepted none."""
+def _count_writes_after(record: Record, since_us: int) -> int | None:
+    """Count the successful writes after `since_us`.
+
+    Return 0 if some key accepted none, and None if no client tried to write.
+    """
     writes = [op for op in record.history if op.f == "write" and (op.complete or inf) > since_us]
+    if not writes:
+        return None
     accepted = [op for op in writes if op.type == "ok"]
     serving = {op.node for op in accepted}
     tried = {op.key for op in writes if op.node in serving and op.invoke > since_us}
     return len(accepted) if tried <= {op.key for op in accepted} else 0
 
 
+def read_pause(row: Row) -> Reading:
+    """Return what a trial shows about the write outage before the last failure, in seconds."""
+    older = {  # Earlier versions stored only the outage's length and whether it ended.
+        OUTAGE: row["beside_pause_s"] * SECOND,
+        flag_metric_of(OUTAGE): not row.get("beside_pause_ended", True),
+    }
+    return read_trial(row.get("beside_pause", older), OUTAGE, scale=1 / SECOND)
+
+
 def outcome_of(row: Row) -> Outcome:
-    """Classify a trial's row as one of OUTCOMES."""
-    if row["beside_pause_s"] > PAUSE_S:
+    """Classify a trial's row as one of OUTCOMES. Time in which no client wrote is no outage."""
+    pause = read_pause(row)
+    is_long = row["beside_pause_s"] > PAUSE_S
+    if is_long and pause.kind in (Kind.EXACT, Kind.AT_LEAST, Kind.NEVER_ENDED):
         return STOPS
+    if is_long or pause.kind is Kind.NOT_APPLICABLE or row["beside_end"] is None:
+        return UNKNOWN
     if not row["beside_end"]:
         return NEXT_LOSS
     return REFUSED if row["beside_refused"] else GOES_ON

@@ -20,29 +20,44 @@ from capray.addons.builtin_studies.members_outcomes import (
     REFUSED,
     REMOVE,
     STOPS,
+    UNKNOWN,
     ReplacementCase,
     case_of,
 )
 from capray.common.theme import bracket_qualifier, format_count, join_names
+from capray.measures.readings import combine, word
 from capray.plotting.study_reports.drawing import (
     ColouredCell,
     describe_trial_count,
     plot_cell_table,
 )
-from capray.sweep.study_framework.measured_vs_published import Answer, group_by, tabulate_answers
+from capray.sweep.study_framework.measured_vs_published import (
+    IN_ANSWER,
+    Answer,
+    group_by,
+    tabulate_answers,
+)
 from capray.sweep.study_framework.text_table import TextTable
 
 # The text of a table cell, for the outcomes that show no number.
-_CELL_TEXTS = {GOES_ON.name: "available", REFUSED.name: "rejected", NEXT_LOSS.name: "no spare left"}
+_CELL_TEXTS = {
+    GOES_ON.name: "available",
+    REFUSED.name: "rejected",
+    NEXT_LOSS.name: "no spare left",
+    UNKNOWN.name: "unknown",
+}
+_OUTAGE_WORDS = IN_ANSWER._replace(never_after_wait="over {waited}", never_in_some="{text}")
 
 
-def _format_outage(answer: Answer) -> str:
-    return f"{'' if answer['pause_ended'] else 'over '}{int(answer['longest_pause_s'] + 0.5)} s"
+def _format_outage(answers: Sequence[Answer]) -> str:
+    """Return the longest write outage among the trials of these results."""
+    longest = combine((pause for answer in answers for pause in answer.readings), max)
+    return word(longest, lambda seconds: f"{int(seconds + 0.5)} s", _OUTAGE_WORDS)
 
 
 def format_case_cell(answer: Answer) -> str:
     """Return the text of the table cell that shows one result of the study."""
-    text = _CELL_TEXTS.get(answer.simulated) or f"{_format_outage(answer)} outage"
+    text = _CELL_TEXTS.get(answer.simulated) or f"{_format_outage([answer])} outage"
     if answer["alike"] < answer["trials"]:
         return f"{text} ({answer['alike']}/{answer['trials']})"
     return text
@@ -73,12 +88,18 @@ def summarize_orders(answers: Sequence[Answer]) -> str:
         if len(stopped) == len(ORDERS):
             exceptions.append(f"{_name_in_bold(name)} with {bracket_qualifier(case.description)}")
             continue
+        if any(answer.simulated == UNKNOWN.name for answer in pair):
+            avoidable += [answer for answer in pair if answer.simulated == STOPS.name]
+            continue
         avoidable += pair
         if len(stopped) < len(pair):
             harmful.update(stopped)
     sentences = [VERDICTS[tuple(order for order in ORDERS if order in harmful)]]
     for order, own in group_by(avoidable, itemgetter("order")).items():
         sentences.append(f"If {FIRST_STEPS[order]}, {_describe_outages(own)}.")
+    if undecided := [answer for answer in answers if answer.simulated == UNKNOWN.name]:
+        cases = format_count(len(answers), "case")
+        sentences.append(f"In {len(undecided)} of {cases}, the writes were too sparse to tell.")
     if exceptions:
         opening = "That excludes" if avoidable else "They cover only"
         sentences.append(f"{opening} {join_names(exceptions)}, where both orders had an outage.")
@@ -94,8 +115,7 @@ def _describe_outages(answers: Sequence[Answer]) -> str:
     stopped = [answer for answer in answers if answer.simulated == STOPS.name]
     phrases = []
     for name, own in group_by(stopped, itemgetter("store")).items():
-        worst = max(own, key=lambda answer: (not answer["pause_ended"], answer["longest_pause_s"]))
-        phrases.append(f"{_format_outage(worst)} in {_name_in_bold(name)}")
+        phrases.append(f"{_format_outage(own)} in {_name_in_bold(name)}")
     if phrases:
         return f"the longest write outage was {join_names(phrases)}"
     trials = format_count(sum(answer["trials"] for answer in answers), "trial")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -14,12 +15,14 @@ from capray.addons.builtin_studies.partial_partition_rules import (
     RAFT,
     ZAB,
 )
+from capray.addons.builtin_studies.real_comparison import is_measured_scenario
 from capray.common.plain_data import Row
 from capray.common.theme import LINES
 from capray.measures.measure import measure
+from capray.measures.readings import IN_TABLE, Kind, Reading, Wording, word
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.study_framework.measured_vs_published import PUBLICATION, Answer
+from capray.sweep.study_framework.measured_vs_published import IN_ANSWER, PUBLICATION, Answer
 
 # Leadership is unstable if it changes more than once per this time, on average.
 ONE_EACH_US = 15_000_000
@@ -52,8 +55,8 @@ OUTCOMES = (SERVES, SPLITS, FEW, CHANGES, STALLS)
 def row_of(scenario: Scenario, record: Record) -> Row:
     """Compute a trial's row and classify its outcome.
 
-    The row has the write availability in the last third of the partition, the longest write outage
-    during the partition, and the number of leader changes.
+    The row has the write availability in the last third of the partition, the longest time without
+    an acknowledged write during the partition, and the number of leader changes.
     """
     cut = record.faults[0]
     end = record.end if cut.until is None else cut.until
@@ -115,6 +118,38 @@ PUBLISHED = {
     for shape, outcome in zip(_TOPOLOGIES, outcomes)
     if outcome
 }
+# The digests of the scenarios that repeat the sources' experiments, in the order of `PUBLISHED`.
+_DIGESTS = (
+    "f934a005bb0ef0b26a1274b3c4a0e742",
+    "cdd40cae1691f7efd91b3ef8583384e0",
+    "83104d092f1a534de5c11b8c709b743f",
+    "5004e8a44392e7cb53ea6dedf500e225",
+    "d3a60c487b492f1086784d7058ab3651",
+    "359716e25cfc0803add1de5a955b9945",
+    "612a14aa37e0bc25ef405d7e2c46e225",
+    "66127fec1ce58244a0bd5c917087ff4d",
+    "5a3e987513f65f891c8d541663806562",
+    "1e0faa2e7b43804c6c40912b66ccb50b",
+    "0f41ec2394d7b956581a2d5358d85d6b",
+    "ca22a06a56be459f156ddc94f7e09bb7",
+    "776a92c283a8f4aa0cebe36fd0f2c16f",
+    "959ae7d3944cfeeaab3988fb583b25da",
+    "e72ee22d8c4e1a2e39bc59647b812e2e",
+    "ec2ea2a7db928777d7f2d4ae584a5ffe",
+    "c26b15f03143084933c11385b7fd6416",
+    "2f555f8fd4e0186984c812eaaf73a61f",
+    "885b4e4bdb9da0f319419c70268060f7",
+    "fe1b0301d9ff4504c778377ae5036c4c",
+    "56af9b6299c95b262fe822e3c16b85aa",
+)
+PUBLISHED_SCENARIOS = dict(zip(PUBLISHED, _DIGESTS, strict=True))
+
+
+def published_outcome(policy: str, shape: str, rows: Sequence[Row]) -> str | None:
+    """Return the outcome that a source reports for these trials, unless their scenario was edited."""
+    digest = PUBLISHED_SCENARIOS.get((policy, shape))
+    return PUBLISHED[policy, shape] if digest and is_measured_scenario([digest], rows) else None
+
 
 # The fields of a cell that `--json` prints.
 COLUMNS = (
@@ -126,8 +161,10 @@ COLUMNS = (
 class OutcomeCell(NamedTuple):
     """The result of one configuration under one partial partition topology.
 
-    `served`, `silence_s` (the longest write outage) and `changes` (the number of leader changes)
-    are means over only those trials that had the most common outcome.
+    `served`, `silence_s`, `changes` (the number of leader changes) and `outage` (the write outage in
+    seconds) are means over only those trials that had the most common outcome. `silence_s` is the
+    longest time in the partition without an acknowledged write. It includes idle time and ends with
+    the partition, so only `--json` prints it.
     """
 
     policy: str
@@ -140,6 +177,17 @@ class OutcomeCell(NamedTuple):
     silence_s: float
     changes: float
     published: str | None
+    outage: Reading = Reading("", Kind.NOT_APPLICABLE)
+    open_losses: int = 0  # The number of trials that neither show nor rule out a lost write.
+
+    @property
+    def may_have_lost_writes(self) -> bool:
+        """Whether the outcome says that no write was lost, although a trial cannot rule that out."""
+        return self.outcome == SERVES.name and self.open_losses > 0
+
+    def format_outage(self, wording: Wording = IN_TABLE) -> str:
+        """Return the mean write outage with its unit."""
+        return word(self.outage, "{:.1f} s".format, wording)
 
     @property
     def within(self) -> bool | None:
@@ -149,7 +197,7 @@ class OutcomeCell(NamedTuple):
     def answer(self) -> Answer:
         """Return the cell as one result of the study."""
         served = f"{self.served:.0f} of {self.nodes} nodes available"
-        silent = f"write outage {self.silence_s:.1f} s, leader changes: {self.changes:.0f}"
+        silent = f"write outage {self.format_outage(IN_ANSWER)}, leader changes: {self.changes:.0f}"
         return Answer(
             measure="outcome",
             simulated=self.outcome,
@@ -157,5 +205,5 @@ class OutcomeCell(NamedTuple):
             within=self.within,
             expected_from=PUBLICATION if self.published else "",
             place=f"{self.shape}, {self.policy}: {served}; {silent}",
-            about=self._asdict(),
+            about={name: getattr(self, name) for name in (*COLUMNS[:-1], "open_losses")},
         )

@@ -18,6 +18,7 @@ from capray.addons.builtin_studies.partial_partition_outcomes import (
 )
 from capray.addons.builtin_studies.partial_partition_rules import OMNI, PAPER, RULES
 from capray.common.theme import LIGHT, bracket_qualifier, format_count, join_names
+from capray.measures.readings import Kind, explain_bounds
 from capray.plotting.figures.interactive.style import INK
 from capray.plotting.study_reports.drawing import (
     ColouredCell,
@@ -62,18 +63,28 @@ def summarize_outcomes(table: Sequence[OutcomeCell], cut_s: float = CUT_S) -> st
     failing = {
         cell.policy for cell in table if cell.outcome != SERVES.name or cell.alike < cell.trials
     }
-    names = [name for name in tried if name not in failing]
+    undecided = list(
+        dict.fromkeys(
+            it.policy for it in table if it.may_have_lost_writes and it.policy not in failing
+        )
+    )
+    names = [name for name in tried if name not in failing and name not in undecided]
     if OMNI in names and PAPER in names:  # The protocol's name then covers both of its elections.
         names.remove(PAPER)
-    safe = join_names([f"<b>{html.escape(bracket_qualifier(name))}</b>" for name in names])
-    whom = f"Only {safe}" if safe and failing else safe or "No configuration"
+    safe = _list_in_bold(names)
+    whom = f"Only {safe}" if safe and failing and not undecided else safe or "No configuration"
+    stayed = "was shown to stay" if undecided else "stayed"
     shapes = format_count(len({cell.shape for cell in table}), "partial partition")
     trials = format_count(min(cell.trials for cell in table), "trial")
     served = (
-        f"{whom} stayed available in every trial, with {shapes} of {cut_s:g} s and "
+        f"{whom} {stayed} available in every trial, with {shapes} of {cut_s:g} s and "
         f"{trials} of each. Available means that a majority of the nodes accepted writes in the "
         "partition's last third under a stable leader, and that no write was lost."
     )
+    if undecided:
+        served += (
+            f" With {_list_in_bold(undecided)}, writes succeeded, but some may have been lost."
+        )
     changing = [
         (
             f"In the partial partition called “{shape_names[cell.shape]}”, "
@@ -87,6 +98,14 @@ def summarize_outcomes(table: Sequence[OutcomeCell], cut_s: float = CUT_S) -> st
     return " ".join([served, *changing])
 
 
+def _list_in_bold(names: Sequence[str]) -> str:
+    return join_names([f"<b>{html.escape(bracket_qualifier(name))}</b>" for name in names])
+
+
+def _name_outcome(cell: OutcomeCell) -> str:
+    return f"{cell.outcome}, loss unknown" if cell.may_have_lost_writes else cell.outcome
+
+
 def _describe_share_of_trials(cell: OutcomeCell) -> str:
     return "" if cell.alike == cell.trials else f" in {cell.alike} of {cell.trials} trials"
 
@@ -96,7 +115,9 @@ def tabulate_outcomes(table: Sequence[OutcomeCell]) -> list[list[str]]:
     shapes = _shapes_of(table)
     lines = [["configuration", *(shape.source_name for shape in shapes)]]
     for name, cells in group_by(table, lambda cell: cell.policy).items():
-        texts = {cell.shape: cell.outcome + _describe_share_of_trials(cell) for cell in cells}
+        texts = {
+            cell.shape: _name_outcome(cell) + _describe_share_of_trials(cell) for cell in cells
+        }
         lines.append([name, *(texts.get(shape.name, "not run") for shape in shapes)])
     return lines
 
@@ -162,11 +183,12 @@ def _key(table: Sequence[OutcomeCell], frame: TableLayout, cut_s: float) -> str:
     """Return the caption that explains the symbols in the outcome table."""
     trials = describe_trial_count((cell.trials for cell in table), "cell")
     differs = any(cell.within is False for cell in table)
-    marks = "✓ as published, ≠ differs" if differs else "✓ as published"
+    marks = "; ✓ as published, ≠ differs" if differs else "; ✓ as published"
+    is_compared = any(cell.published for cell in table)
     lines = [
-        f"partition of {cut_s:g} s; ★ initial leader; {marks}",
+        f"partition of {cut_s:g} s; ★ initial leader{marks * is_compared}",
         f"nodes that accept writes at the end; {trials}",
-        "outage: the longest time without a write",
+        "outage: the longest time in which writes failed",
     ]
     return "<br>".join(lines if not frame.left else [lines[0], "; ".join(lines[1:])])
 
@@ -176,7 +198,11 @@ def format_outcome_cell(cell: OutcomeCell, short: bool = False) -> str:
     mark = {True: " ✓", False: " ≠", None: ""}[cell.within]
     some = "" if cell.alike == cell.trials else f"<br>{cell.alike} of {cell.trials} trials"
     served = f"{cell.served:.0f} of {cell.nodes}" + ("" if short else " nodes")
-    after = f"<br>outage {cell.silence_s:.1f} s" if cell.silence_s >= 0.5 else ""
+    can_be_longer = cell.outage.kind in (Kind.AT_LEAST, Kind.UNKNOWN)
+    is_brief = (cell.outage.rank or 0) < 0.5 and not can_be_longer
+    after = "" if is_brief else f"<br>outage {html.escape(cell.format_outage())}"
+    if cell.may_have_lost_writes:
+        after += "<br>loss unknown"
     texts = {
         "stalls": "stalls" if short else "unavailable",
         "changes leaders": f"{cell.changes:.0f} leader<br>changes",
@@ -213,16 +239,16 @@ def rules_table(table: Sequence[OutcomeCell]) -> str:
     """Render a table of each outcome, the published outcome and the rule that decides the outcome."""
     heads = (
         *("topology", "configuration", "simulated", "deciding rule", "published"),
-        *("write outage (s)", "leader changes"),
+        *("write outage", "leader changes"),
     )
     rows = [
         (
             shape.source_name,
             cell.policy,
-            cell.outcome,
+            _name_outcome(cell),
             RULES.get((cell.policy, cell.shape), "-"),
             cell.published or "-",
-            f"{cell.silence_s:.1f}",
+            cell.format_outage(),
             f"{cell.changes:.0f}",
         )
         for shape in _shapes_of(table)
@@ -230,7 +256,8 @@ def rules_table(table: Sequence[OutcomeCell]) -> str:
         if cell.shape == shape.name
     ]
     caption = (
-        "The write outage is the longest time without a successful write. Both the outage "
-        "and the leader changes are measured during the partition."
+        "The write outage is the longest time in which writes failed, and can last beyond the "
+        "heal. The leader changes are counted during the partition."
     )
+    caption = html.escape(" ".join([caption, *explain_bounds(cell.outage for cell in table)]))
     return f"{render_html_table(heads, rows)}<p class=caption>{caption}</p>"

@@ -320,7 +320,11 @@ def word_answer(
     answer: Answer, show: Callable[[Any], str] = format_answer_value, wording: Wording = IN_ANSWER
 ) -> str:
     """Return an answer's simulated value as `show` formats it, with the words for a bound."""
-    return word(answer.reading, show, wording) if answer.bound else show(answer.simulated)
+    if not answer.bound:
+        return show(answer.simulated)
+    if isinstance(answer.simulated, str):  # The readings are those from which the word follows.
+        return f"{answer.simulated} ({answer.doubt})"
+    return word(answer.reading, show, wording)
 
 
 def format_simulated(answer: Answer) -> str:

@@ -31,6 +31,16 @@ def read_trial(row: Metrics, column: str, *, like: str = "", scale: float = 1) -
     return scale_reading(read(row, like or column), scale)
 
 
+def may_hide(row: Metrics, column: str) -> bool:
+    """Return whether a trial neither shows nor rules out the anomaly that `column` counts.
+
+    >>> may_hide({"lost_writes": 0, "unchecked_writes": "keys expire"}, "lost_writes")
+    True
+    """
+    reading = read_trial(row, column)
+    return bool(reading.doubts) and not reading.low > 0
+
+
 def as_reading(value: Reading | float | None) -> Reading:
     """Return a reading unchanged, and take a plain number as exact."""
     if isinstance(value, Reading):

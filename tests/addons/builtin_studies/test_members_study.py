@@ -66,12 +66,12 @@ def test_adding_a_cassandra_node_beside_a_dead_one_stops_writes_for_minutes() ->
     assert found[REMOVE].simulated == "goes on"
 
 
-def page_with_outages(added_s: list[float], removed_s: list[float]) -> Page:
+def page_with_outages(added_s: list[float], removed_s: list[float], **changes: object) -> Page:
     """Return the report of trials that had these write outages in each case."""
     _, sweep, _ = parse_request("members", ["--scale", "ci", "--store", "etcd, unchecked"])
     case = {"duration": "0s", "beside_refused": "", "spare_members": 0, "beside_end": 9}
     rows = [
-        {**case, "label": variant.label, "beside_pause_s": outage_s}
+        {**case, "label": variant.label, "beside_pause_s": outage_s, **changes}
         for variant in sweep.variants
         for outage_s in (added_s if ADD in variant.label else removed_s)
     ]
@@ -85,6 +85,20 @@ def test_the_report_explains_the_quorum_loss_from_adding_a_member_first() -> Non
     assert said.table[1] == ["etcd, unchecked", "20 s outage (1/3)", "available"]
     assert said.parts[0].text.count("3 of 4 voters are running, and the quorum is 3") == 0
     assert said.parts[0].text.count("2 of 4 voters are running, and the quorum is 3") == 1
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"beside_pause": {"gap_write_us": 8e6, "outage_unresolved_write": True}},
+        {"beside_end": None},
+    ],
+)
+def test_time_without_a_write_is_no_outage(changes: dict) -> None:
+    outage_s = 8.0 if "beside_pause" in changes else 0.2
+    said = page_with_outages([outage_s], [outage_s], **changes)
+    assert said.table[1] == ["etcd, unchecked", "unknown", "unknown"]
+    assert said.answer.endswith("In 6 of 6 cases, the writes were too sparse to tell.")
 
 
 @pytest.mark.extended

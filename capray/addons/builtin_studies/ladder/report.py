@@ -9,8 +9,10 @@ import plotly.graph_objects as go
 
 from capray.addons.builtin_studies.ladder.explanations import WHY
 from capray.addons.builtin_studies.ladder.verdict_table import (
+    NO_LEVEL,
     NONE,
     LadderCell,
+    count_open_losses,
     rank,
     strongest_level,
     violation_rate_bound,
@@ -24,6 +26,7 @@ from capray.measures.checkers.linearizability import evidence
 from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.checkers.specs.builtin import model_named
 from capray.measures.checkers.verdict import AT_LEAST
+from capray.measures.readings import GROWTH_MARK
 from capray.plotting.figures.interactive.style import INK, LineStyle, apply_common_layout
 from capray.plotting.study_reports.drawing import make_scatter
 from capray.policies.display_names import spell_out_policy
@@ -111,7 +114,7 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
     steps = len(COLOURS)
     drawn = go.Figure(
         go.Heatmap(
-            z=[[None if cell is None else rank(cell.level) for cell in row] for row in grid],
+            z=[[_colour_rank(cell) for cell in row] for row in grid],
             x=faults,
             y=names,
             xgap=2,
@@ -154,6 +157,11 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
     return drawn.update_layout(width=LEFT + 60 + width, margin=margin)
 
 
+def _colour_rank(cell: LadderCell | None) -> int | None:
+    """Return the rank that colours a cell, or None if its trials show nothing."""
+    return None if cell is None or set(cell.held.values()) == {"unknown"} else rank(cell.level)
+
+
 def _annotate_cell(cell: LadderCell, letters: int) -> dict[str, object]:
     """Return a cell's label as a Plotly annotation, with up to `letters` characters in a line."""
     label = cell_label(cell, letters)
@@ -162,13 +170,14 @@ def _annotate_cell(cell: LadderCell, letters: int) -> dict[str, object]:
         "y": cell.rung.name,
         "text": f"<i>{label}</i>" if is_mostly_unavailable(cell) else label,
         "showarrow": False,
-        "font": {"color": "white" if rank(cell.level) in DARK else INK},
+        "font": {"color": "white" if _colour_rank(cell) in DARK else INK},
     }
 
 
 def legend(table: Sequence[LadderCell]) -> str:
     """Return the caption that explains the abbreviations and marks in the cells."""
     trials = sorted({len(cell.rows) for cell in table})
+    is_open = any("?" in cell_label(cell) for cell in table)
     return (
         f"{' to '.join(map(str, dict.fromkeys((trials[0], trials[-1]))))} "
         f"{'trial' if trials[-1] == 1 else 'trials'} per cell. "
@@ -178,6 +187,7 @@ def legend(table: Sequence[LadderCell]) -> str:
         "! marks lost or reordered acknowledged writes.<br>≥ means that a stronger level is "
         "undecided. <i>k of n</i> trials were not linearizable.<br>"
         "<i>Italics</i> mean an availability of at most 50%. A frame marks a violated guarantee."
+        + ("<br>? means that the trials could not check a level or rule out a loss." * is_open)
     )
 
 
@@ -187,6 +197,8 @@ def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
     A `!` marks lost or reordered acknowledged writes. If only some trials were not linearizable,
     the last line gives their number.
     """
+    if cell.level == NO_LEVEL and not cell.loses:
+        return "?"
     plain = cell.level.removeprefix(AT_LEAST)
     parts = [CODES[part] for part in plain.split(", ")]
     lines = [("≥" if plain != cell.level else "") + parts[0]]
@@ -198,6 +210,8 @@ def cell_label(cell: LadderCell, letters: int = COLUMN // LETTER) -> str:
     violations, trials = cell.broken(CHAIN[0]), len(cell.rows)
     if cell.loses or cell.reorders:
         lines[-1] += " !"
+    elif count_open_losses(cell.rows):
+        lines[-1] += " ?"
     if 0 < violations < trials:
         lines.append(f"<span style='font-size:8px'>{violations} of {trials}</span>")
     return "<br>".join(lines)
@@ -217,7 +231,7 @@ def format_hover_text(cell: LadderCell | None) -> str:
         return "not run"
     lines = [
         f"<b>{cell.rung.name}</b>, {cell.fault.words}",
-        f"held in {len(cell.rows)} of {format_count(len(cell.rows), 'trial')}: {cell.level}",
+        f"held in {len(cell.rows)} of {format_count(len(cell.rows), 'trial')}: {_name_level(cell.level)}",
         f"documented guarantee: {cell.claim.words} ({cell.verdict})",
     ]
     lines += (
@@ -239,7 +253,7 @@ you can replay its trial.</p>
 n trials without a violation, the probability of a violation per trial is below 1 - 0.05^(1/n)
 with 95% confidence, which is about 3/n (the rule of three). Here that bound is {below:.2g}.</p>
 <p>A check that exhausts its budget of {budget} search configurations is unknown, and never
-counts as valid. {unknown} of {verdicts} checks are unknown, and their cells say <i>at least</i>
+counts as valid. Neither does a trial without a successful write and a successful read. {unknown} of {verdicts} checks are unknown, and their cells say <i>at least</i>
 (&ge;). A fault affected no message in {untouched} of the trials ({trials} in all). The tables of results by
 configuration give each documented guarantee with its source.</p>
 <p>A trial counts as losing writes if either of the metrics <code>lost_writes</code> and
@@ -254,7 +268,10 @@ def render_reading_guide(rows: Sequence[Row], table: Sequence[LadderCell]) -> st
         below=violation_rate_bound(few),
         budget=BUDGET,
         unknown=sum(
-            row.get(f"holds_{name}", "unknown") == "unknown" for row in rows for name in LEVELS
+            row.get(f"holds_{name}", "unknown") == "unknown"
+            for cell in table
+            for row in cell.rows
+            for name in LEVELS
         ),
         verdicts=len(rows) * len(LEVELS),
         untouched=sum(row.get("fault_touched_nothing") is True for row in rows),
@@ -268,7 +285,11 @@ def summarize_ladder(table: Sequence[LadderCell], known_faults: int | None = Non
     `known_faults` is the number of faults of which the table has a selection.
     """
     names = dict.fromkeys(cell.rung.name for cell in table)
-    weak = {cell.rung.name for cell in table if cell.level != CHAIN[0] or cell.loses}
+    weak = {
+        cell.rung.name
+        for cell in table
+        if cell.level != CHAIN[0] or cell.loses or count_open_losses(cell.rows)
+    }
     strong = [name for name in names if name not in weak]
     faults = len({cell.fault.name for cell in table})
     trials = min(len(cell.rows) for cell in table)
@@ -290,9 +311,19 @@ def tabulate_levels(table: Sequence[LadderCell]) -> list[list[str]]:
     for name, cells in group_by(table, lambda cell: cell.rung.name).items():
         rows = [row for cell in cells for row in cell.rows]
         level = strongest_level(worst_status_by_level(rows)).partition(", ")[0]
-        losing = sum(cell.loses for cell in cells)
-        lines.append([name, level, f"{losing} of {format_count(len(rows), 'trial')}"])
+        losing = f"{_count_losses(cells)} of {format_count(len(rows), 'trial')}"
+        lines.append([name, _name_level(level), losing])
     return lines
+
+
+def _name_level(level: str) -> str:
+    return "unknown" if level == NO_LEVEL else level
+
+
+def _count_losses(cells: Sequence[LadderCell]) -> str:
+    """Count the trials that lost writes, with the mark of a lower bound if others may have."""
+    is_open = any(count_open_losses(cell.rows) for cell in cells)
+    return f"{sum(cell.loses for cell in cells)}{GROWTH_MARK * is_open}"
 
 
 def _list_in_bold(names: Sequence[str]) -> str:
@@ -316,6 +347,12 @@ def _describe_losses(table: Sequence[LadderCell]) -> str:
         f"{_list_in_bold(names)} lost acknowledged writes under {html.escape(cause)}."
         for cause, names in names_by_cause.items()
     ]
+    if undecided := sum(count_open_losses(cell.rows) for cell in table):
+        trials = format_count(sum(len(cell.rows) for cell in table), "trial")
+        sentences.append(
+            f"In {undecided} of {trials}, a loss could not be ruled out, so a count with "
+            f"{GROWTH_MARK} is a lower bound."
+        )
     return " ".join(sentences) or "No trial lost an acknowledged write."
 
 
@@ -339,7 +376,7 @@ def promises_kept(table: Sequence[LadderCell]) -> str:
 def render_deviations(table: Sequence[LadderCell]) -> str:
     """Render a table of the violated and undecided guarantees, or nothing if there are none."""
     rows = [
-        (cell.rung.name, cell.fault.name, cell.claim.words, cell.level, cell.verdict)
+        (cell.rung.name, cell.fault.name, cell.claim.words, _name_level(cell.level), cell.verdict)
         for cell in table
         if cell.within is not True
     ]
@@ -384,10 +421,10 @@ def _line(cell: LadderCell, source: int) -> tuple[str, ...]:
     return (
         cell.fault.words,
         f"{cell.claim.words}{', may lose writes' if cell.claim.loses else ''} [{source}]",
-        cell.level,
-        low if low == high else f"{low} to {high}",
+        _name_level(cell.level),
+        " to ".join(dict.fromkeys(map(_name_level, (low, high)))),
         str(len(cell.rows)),
-        str(cell.loses),
+        _count_losses([cell]),
         "-" if cell.answered is None else f"{cell.answered:.2f}",
         cell.verdict,
     )

@@ -24,10 +24,12 @@ from capray.common.theme import format_count
 from capray.measures.checkers.verdict import AT_LEAST, Evidence
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
+from capray.measures.readings import Doubt
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.stats import mean_of, round_significant, wilson_interval
 from capray.sweep.study_framework.measured_vs_published import PUBLICATION, Answer
+from capray.sweep.study_framework.trial_readings import may_hide, read_trial
 
 KEPT = (  # The standard metrics that a ladder row keeps.
     *("availability", "availability_worst_node", "availability_during"),
@@ -38,6 +40,7 @@ KEPT = (  # The standard metrics that a ladder row keeps.
 )
 NONE = "none"
 UNDECIDED = "a checker exhausted its budget or too few final reads succeeded"
+NO_LEVEL = AT_LEAST + NONE  # The level of a trial that neither shows nor violates any level.
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
@@ -138,6 +141,34 @@ def rank(level: str) -> int:
     )
 
 
+def missing_evidence(row: Row) -> str:
+    """Return why a trial could not have violated any level, such as "no write succeeded", or ""."""
+    verdict = read_trial({**row, "linearizable": "valid"}, "linearizable")
+    return verdict.doubts.get(Doubt.NO_EVIDENCE, "")
+
+
+def without_vacuous_verdicts(row: Row) -> Row:
+    """Return a row in which no level is valid unless the trial could have violated it."""
+    if not missing_evidence(row):
+        return row
+    statuses = {
+        name: "invalid" if row.get(f"holds_{name}") == "invalid" else "unknown" for name in LEVELS
+    }
+    level = strongest_level(statuses)
+    verdicts = {f"holds_{name}": status for name, status in statuses.items()}
+    return {**row, **verdicts, "level": level, "rank": rank(level)}
+
+
+def has_lost_writes(row: Row) -> bool:
+    """Return whether the replicas or the history of a trial prove that it lost a write."""
+    return bool(row["lost_writes"] or row["lost_writes_provable"])
+
+
+def count_open_losses(rows: Sequence[Row]) -> int:
+    """Count the trials that neither lost an acknowledged write nor rule that out."""
+    return sum(may_hide(row, "lost_writes") and not has_lost_writes(row) for row in rows)
+
+
 def worst_status_by_level(rows: Sequence[Row]) -> dict[str, str]:
     """Return each level's worst status over the trials, in the order invalid, unknown, valid."""
     worst = ("invalid", "unknown", "valid").index
@@ -186,6 +217,15 @@ class LadderCell(NamedTuple):
         return self.claim.level != NONE or bool(self.claim.beside) or not self.claim.loses
 
     @property
+    def undecided_because(self) -> str:
+        """A clause that says why the guarantee is undecided, or "" if it is decided."""
+        if self.within is not None:
+            return ""
+        if "unknown" in (self.held.get(self.claim.level), self.held.get(self.claim.beside or NONE)):
+            return next(filter(None, map(missing_evidence, self.rows)), UNDECIDED)
+        return "some trials could not rule out a lost write"
+
+    @property
     def sharp(self) -> bool:
         """Whether some trial violated a level that is stronger than the guarantee."""
         above = CHAIN[:1] if self.claim.level == NONE else ABOVE.get(self.claim.level, CHAIN)
@@ -196,10 +236,12 @@ class LadderCell(NamedTuple):
         """A phrase that compares the cell's result with the documented guarantee."""
         level, beside = self.claim.level, self.claim.beside or NONE
         if self.within is None:
-            phrase = f"undecided, because {UNDECIDED}"
+            phrase = f"undecided, because {self.undecided_because}"
         elif not self.within:
             broken = "invalid" in (self.held.get(level), self.held.get(beside))
             phrase = "VIOLATED" if broken else "acknowledged writes LOST"
+        elif self.level == NO_LEVEL:
+            phrase = "no level could be checked"
         elif level == NONE:
             weaker = (
                 "not linearizable" if self.sharp else "no violation of linearizability observed"
@@ -268,7 +310,7 @@ class LadderCell(NamedTuple):
             high=by_rank[0]["level"],
             within=self.within,
             expected_from=PUBLICATION,
-            undecided_because=UNDECIDED if self.within is None else "",
+            undecided_because=self.undecided_because,
             place=f"{self.rung.name}, {self.fault.name}",
             about={
                 "label": self.rung.name,
@@ -280,6 +322,7 @@ class LadderCell(NamedTuple):
                 "held": self.held,
                 "answered": None if self.answered is None else round_significant(self.answered),
                 "trials_losing_writes": self.loses,
+                "trials_with_unknown_loss": count_open_losses(self.rows),
                 "trials_reordering_writes": self.reorders,
                 "may_lose_writes": self.claim.loses,
                 "source": self.claim.source,
@@ -302,14 +345,15 @@ def violation_rate_bound(trials: int) -> float:
 
 def cell_of(rung: LadderConfig, fault: FaultColumn, rows: list[Row]) -> LadderCell:
     """Combine the trials of one configuration under one fault into a cell."""
+    rows = [without_vacuous_verdicts(row) for row in rows]
     claim, held = rung.claim(fault), worst_status_by_level(rows)
-    loses = sum(bool(row["lost_writes"] or row["lost_writes_provable"]) for row in rows)
+    loses = sum(map(has_lost_writes, rows))
     reorders = sum(bool(row["reordered_writes"]) for row in rows)
     statuses = {held[name] for name in (claim.level, claim.beside) if name not in (None, NONE)}
     broken = "invalid" in statuses or (loses > 0 and not claim.loses)
     if broken:
         within = False
-    elif "unknown" in statuses:
+    elif "unknown" in statuses or (count_open_losses(rows) and not claim.loses):
         within = None
     else:
         within = True

@@ -26,6 +26,7 @@ from capray.addons.builtin_studies.pacelc.trials import (
 )
 from capray.common.plain_data import Row
 from capray.common.theme import LINES, format_count, join_names
+from capray.measures.readings import IN_SENTENCE, word
 from capray.plotting.figures.interactive.style import COLOURS as COLOUR_RING
 from capray.plotting.figures.interactive.style import (
     INK,
@@ -37,7 +38,11 @@ from capray.plotting.figures.interactive.style import (
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.policies.display_names import spell_out_policy
 from capray.sweep.stats import Summary, summarize
-from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
+from capray.sweep.study_framework.measured_vs_published import (
+    IN_ANSWER,
+    group_by,
+    render_html_table,
+)
 
 COLOURS = {"read": LINES["blue"], "write": LINES["red"]}
 SYMBOLS = {"leader": "diamond", "other": "circle"}
@@ -182,11 +187,12 @@ def plane_figure(
         for panel, (x, y) in zip(at, answered):
             if x.mean is not None and y.mean is not None:
                 figure.add_trace(_mark(i, place, x, y, panel == at[0]), **panel)
+    or_open = ", or could not rule them out" * any(place.may_hide_anomalies for place in plane)
     caption = (
         f"Links take {setup.floor_ms:g} ms + Exp({setup.jitter_ms:g} ms). The partition "
         f"({setup.topology}) lasts {setup.partition_s:g} s. "
         "All nodes are counted.<br>Hollow markers had stale reads or lost "
-        "writes. Points are means over "
+        f"writes{or_open}. Points are means over "
         f"{max((place.worst.trials for place in plane), default=0)} seeds with 95% "
         "confidence intervals."
     )
@@ -205,19 +211,21 @@ def _mark(i: int, place: PacelcPoint, x: Summary, y: Summary, legend: bool) -> g
     """Return one configuration's marker for the panel of reads or of writes."""
     name, colour = place.pattern.name, COLOUR_RING[i % len(COLOUR_RING)]
     marker = MARKERS[(i + 3 * (i // len(COLOUR_RING))) % len(MARKERS)]
-    stale, lost = place.stale.mean or 0, place.lost.mean or 0
+    is_hollow = place.stale.mean or place.lost.mean or place.may_hide_anomalies
+    stale = word(place.reading("stale"), "{:.3f}".format, IN_ANSWER)
+    lost = word(place.reading("lost"), "{:.1f}".format, IN_ANSWER)
     return make_scatter(
         name,
         [tuple(None if end is None else end / 1000 for end in x[:3])],
         [y[:3]],
-        LineStyle(colour, hollow_marker(marker) if stale > 0 or lost > 0 else marker, ""),
+        LineStyle(colour, hollow_marker(marker) if is_hollow else marker, ""),
         12,
         legend=legend,
         marker={"line": {"width": 2, "color": colour}},
         hover=(
             f"<b>{html.escape(name)}</b> {place.measured}<br>healthy median %{{x:.1f}} ms, "
             f"availability in the partition %{{y:.3f}}<br>fraction of stale reads "
-            f"{stale:.3f}, lost writes {lost:.1f}"
+            f"{stale}, lost writes {lost}"
         ),
     )
 
@@ -239,7 +247,7 @@ vary. A leader lease makes reads at the leader instantaneous by relying on clock
 <b>A</b>vailability or <b>C</b>onsistency, and <b>E</b>lse it chooses <b>L</b>atency or
 <b>C</b>onsistency. This study assigns A if the least available node served at least {worst} of
 its requests during the partition. It assigns L if a trial without a partition was not
-linearizable. A measured PC only says that some node was unavailable, so check the stale reads
+linearizable, and ? if such a trial has no verdict. A measured PC only says that some node was unavailable, so check the stale reads
 and lost writes beside it.</p>"""
 
 
@@ -261,7 +269,8 @@ def summarize_pacelc(
         ms = [10 * (line.found.mean or 0) for line in own]
         added.append(f"{_format_range_ms(ms)} to the median {kind}")
     finding = f"Every 10 ms of one-way delay added {join_names(added)}."
-    if writes := [it.write_us.mean / 1000 for it in plane if not it.broken and it.write_us.mean]:
+    linearizable = [it for it in plane if not it.broken and not it.undecided]
+    if writes := [it.write_us.mean / 1000 for it in linearizable if it.write_us.mean]:
         finding = (
             f"On healthy {setup.links}, the median write took {_format_range_ms(writes)} in "
             f"the {format_count(len(writes), 'configuration')} that showed no violation of "
@@ -291,7 +300,8 @@ def tabulate_latencies(
         medians = (place.read_us.mean, place.write_us.mean)
         cells = ["n/a" if us is None else f"{us / 1000:.1f}" for us in medians]
         trials = format_count(len(pattern_rows(rows, place.pattern, HEALTHY)), "trial")
-        lines.append([place.pattern.name, *cells, f"{place.broken} of {trials}"])
+        unknown = f" ({place.undecided} unknown)" if place.undecided else ""
+        lines.append([place.pattern.name, *cells, f"{place.broken} of {trials}{unknown}"])
     return [heads, *lines] if lines else []
 
 
@@ -330,7 +340,7 @@ def plane_table(plane: Sequence[PacelcPoint]) -> str:
             place.measured or "-",
             place.pattern.published or "-",
             "-" if place.together is None else f"{place.together:.2f} d",
-            *(_show(getattr(place, name), *how[4:]) for name, how in MEASURED.items()),
+            *(_show_field(place, name, *how[4:]) for name, how in MEASURED.items()),
         )
         for place in plane
     ]
@@ -339,6 +349,14 @@ def plane_table(plane: Sequence[PacelcPoint]) -> str:
     return (
         render_html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + caption
     )
+
+
+def _show_field(place: PacelcPoint, name: str, scale: float, digits: int) -> str:
+    """Format a field of `MEASURED`. A value that is not exact gets words and no interval."""
+    reading = place.reading(name)
+    if not reading.doubts:
+        return _show(getattr(place, name), scale, digits)
+    return word(reading, lambda mean: f"{mean / scale:.{digits}f}", IN_SENTENCE)
 
 
 def _show(summary: Summary, scale: float, digits: int) -> str:

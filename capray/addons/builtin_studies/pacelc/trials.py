@@ -22,14 +22,16 @@ Sources:
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import product
 from math import inf
 from typing import Any, NamedTuple
 
 from capray.addons.builtin_studies.policy_presets import STORES
+from capray.addons.builtin_studies.real_comparison import is_measured_scenario
 from capray.common.plain_data import Row
 from capray.measures.measure import measure
+from capray.measures.readings import Reading, combine
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -40,7 +42,9 @@ from capray.sweep.study_framework.measured_vs_published import (
     Answer,
     answer_from_summary,
     clamp_summary_interval,
+    with_readings,
 )
+from capray.sweep.study_framework.trial_readings import number_of, read_trial
 
 NODES = 5
 # Requests before AT_US are left out of the latencies, because the cluster is still starting.
@@ -166,7 +170,16 @@ _ALL: dict[str, Any] = {
     "cassandra": {"replication_factor": NODES},
     "dynamo": {"n": NODES, "r": 2, "w": 2},
 }
-_ABADI = dict.fromkeys(("cassandra ONE", "dynamo, merging", "dynamo, last write wins"), "PA/EL")
+# The databases that Abadi classifies, with the digests of their healthy and partitioned scenarios.
+ABADI_SCENARIOS = {
+    "cassandra ONE": ("2562cfb8dd5119f502b34e103bd530a1", "c2cf506df65ffebe9ef994a8d4962513"),
+    "dynamo, merging": ("d8b9c673f0d20d0ebb829edfdb037a9d", "e7d4edc141707e4090ced7d99843bd41"),
+    "dynamo, last write wins": (
+        "28388bc5aa875bb8cb0bd5d7745dab72",
+        "6694a7f9c5e17f9cc61fd947daccf272",
+    ),
+}
+_ABADI = dict.fromkeys(ABADI_SCENARIOS, "PA/EL")
 
 
 def _pattern(
@@ -296,7 +309,8 @@ class PacelcPoint(NamedTuple):
     """A configuration's healthy latencies and its availability and staleness in a partition.
 
     `broken` counts the healthy trials that were not linearizable. `together` is the sum of the
-    steepest read slope and the steepest write slope.
+    steepest read slope and the steepest write slope. `undecided` counts the healthy trials without a
+    verdict, and `readings` has what each trial shows about each field of `MEASURED`.
     """
 
     pattern: MessagePattern
@@ -311,6 +325,17 @@ class PacelcPoint(NamedTuple):
     lost: Summary
     broken: int
     together: float | None
+    undecided: int = 0
+    readings: Mapping[str, Sequence[Reading]] = {}
+
+    def reading(self, name: str) -> Reading:
+        """Return what the trials show about the mean of a field of `MEASURED`."""
+        return combine(self.readings.get(name, ()))
+
+    @property
+    def may_hide_anomalies(self) -> bool:
+        """Whether a partitioned trial cannot rule out stale reads or lost writes."""
+        return any(self.reading(name).doubts for name in ("stale", "lost"))
 
     @property
     def measured(self) -> str | None:
@@ -318,11 +343,12 @@ class PacelcPoint(NamedTuple):
 
         The class has PA if the least available node reaches WORST_AVAILABLE during the partition.
         Otherwise it has PC, even if reads are stale. The class has EL if a healthy trial was not
-        linearizable, and otherwise EC.
+        linearizable, EC if all of them were, and otherwise `E?`.
         """
         if self.worst.mean is None:
             return None
-        return f"{'PA' if self.worst.mean >= WORST_AVAILABLE else 'PC'}/{'EL' if self.broken else 'EC'}"
+        healthy = "EL" if self.broken else "E?" if self.undecided else "EC"
+        return f"{'PA' if self.worst.mean >= WORST_AVAILABLE else 'PC'}/{healthy}"
 
     @property
     def within(self) -> bool | None:
@@ -335,7 +361,7 @@ class PacelcPoint(NamedTuple):
         published = self.pattern.published
         if published is None or self.measured is None:
             return None
-        no_l = published.endswith("EL") and self.measured == f"{published[:2]}/EC"
+        no_l = published.endswith("EL") and self.measured[:2] == published[:2] and not self.broken
         return None if no_l else self.measured == published
 
     @property
@@ -379,13 +405,28 @@ def build_pacelc_points(
             )
             for kind in KINDS
         ]
-        summaries = {
-            name: clamp_summary_interval(summarize([row[column] for row in parts[part]]), most)
-            for name, (part, column, most, *_) in MEASURED.items()
+        readings = {
+            name: [read_trial(row, column) for row in parts[part]]
+            for name, (part, column, *_) in MEASURED.items()
         }
-        broken = sum(row["linearizable"] == "invalid" for row in parts[HEALTHY])
+        summaries = {
+            name: clamp_summary_interval(summarize(list(map(number_of, readings[name]))), most)
+            for name, (_, _, most, *_) in MEASURED.items()
+        }
+        verdicts = [read_trial(row, "linearizable").exact for row in parts[HEALTHY]]
+        digests = ABADI_SCENARIOS.get(pattern.name, ())
+        is_classified = is_measured_scenario(digests, [*parts[HEALTHY], *parts[CUT]])
         together = None if None in longest else sum(x or 0.0 for x in longest)
-        plane.append(PacelcPoint(pattern, **summaries, broken=broken, together=together))
+        plane.append(
+            PacelcPoint(
+                pattern if is_classified else pattern._replace(published=None),
+                **summaries,
+                broken=verdicts.count(False),
+                together=together,
+                undecided=verdicts.count(None),
+                readings=readings,
+            )
+        )
     return plane
 
 
@@ -423,7 +464,12 @@ def answers(rows: Sequence[Row], patterns: Sequence[MessagePattern] = PATTERNS) 
             Answer(measure="class", simulated=place.measured, **comparison, **about),
             Answer(measure="read_and_write", simulated=place.together, **about),
             *(
-                answer_from_summary(metric, getattr(place, metric), name, label=name, trials=trials)
+                with_readings(
+                    answer_from_summary(
+                        metric, getattr(place, metric), name, label=name, trials=trials
+                    ),
+                    place.readings[metric],
+                )
                 for metric in MEASURED
             ),
         ]

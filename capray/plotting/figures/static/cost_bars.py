@@ -14,7 +14,16 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, LINES, format_count, format_duration
-from capray.measures.readings import Kind, is_unsettled, read
+from capray.measures.readings import (
+    IN_TABLE,
+    Kind,
+    Reading,
+    combine,
+    explain_bounds,
+    is_unsettled,
+    read,
+    word,
+)
 from capray.plotting.figures.interactive.style import LineStyle
 from capray.plotting.figures.static.canvas import Drawing
 from capray.plotting.figures.static.plot_frame import (
@@ -51,6 +60,8 @@ PANELS = (
     _Panel("gap_write_us", "Write outage", "answered", 385, 200, format_duration),
     _Panel("lost_writes", "Acknowledged writes lost", "lost", 680, 130, "{:,.0f}".format),
 )
+# There is no room for counts of trials, which the caption gives instead.
+_BESIDE_BAR = IN_TABLE._replace(never_in_some="{text}", value_in_some="{text}")
 
 
 def draw_cost_bars(
@@ -98,7 +109,19 @@ def draw_cost_bars(
 
 
 def _values(trials: Sequence[Row], panel: _Panel) -> list[float]:
-    return [trial[panel.column] for trial in trials if trial.get(panel.column) is not None]
+    """Return where the trials are drawn. An outage that never ended has its length so far."""
+    readings = (read(trial, panel.column) for trial in trials)
+    numbers = (it.waited_us if it.never_ended else it.position for it in readings)
+    return [number for number in numbers if number is not None]
+
+
+def _shown_reading(row: CostRow, panel: _Panel) -> tuple[str, Reading]:
+    """Return the row's median, or its maximum if a median of 0 would hide it, with words for that."""
+    readings = [read(trial, panel.column) for trial in row.simulated]
+    typical, largest = combine(readings, median), combine(readings, max)
+    if typical.rank == 0 and largest.rank != 0:
+        return "up to ", largest
+    return "", typical
 
 
 def _real_pen(figure: Drawing, is_busy: bool) -> Pen:
@@ -113,10 +136,8 @@ def _draw_cell(figure: Drawing, panel: _Panel, scale: float, row: CostRow) -> No
         figure.text(panel.left - 10, "unknown", 11, "faint", anchor="end", down=13)
         return
     typical, low, high = median(values), min(values), max(values)
-    is_open = any(read(trial, panel.column).never_ended for trial in row.simulated)
-    text = f"up to {panel.show(high)}" if high and not typical else panel.show(typical)
-    if is_open:
-        text = f"≥ {text}"
+    prefix, reading = _shown_reading(row, panel)
+    text = prefix + word(reading, panel.show, _BESIDE_BAR)
     figure.text(panel.left - 10, text, 12, anchor="end", down=13)
     figure.path(f"M{panel.left} {middle:g}h{scale * typical:.1f}", panel.colour, BAR)
     if scale * (high - low) >= 1:
@@ -144,6 +165,10 @@ def _describe_gaps(rows: Sequence[CostRow]) -> list[str]:
         "the cluster had not settled and could still have lost writes": sum(
             is_unsettled(trial, "lost_writes") for trial in trials
         ),
-        "lost writes could not be measured": sum(it.get("lost_writes") is None for it in trials),
+        "lost writes could not be measured": sum(
+            read(trial, "lost_writes").position is None for trial in trials
+        ),
     }
-    return [f"In {format_count(count, 'trial')}, {why}." for why, count in counts.items() if count]
+    shown = (_shown_reading(row, panel)[1] for row in rows for panel in PANELS)
+    gaps = [f"In {format_count(count, 'trial')}, {why}." for why, count in counts.items() if count]
+    return [*gaps, *explain_bounds(shown)]
