@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, groupby
+from itertools import groupby
 from typing import Any
 
 from capray.common.plain_data import Row
 from capray.measures.measure import WINDOW_COUNTS
 from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.plotting.pages.html import collapsible_section, embed_json
+from capray.plotting.pages.inexact_cells import INEXACT_CELLS, word_inexact_cells
 from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.storage.manifest import Manifest
@@ -26,7 +27,8 @@ PICKERS = ("label", "nodes", "duration", "shape")
 SECTION = """
 <p class=caption>Click a heading to sort the table. Click a row to see all metrics of that trial and
 the command that replays it. Numbers are rounded to five digits, and columns without any value are
-left out.{note}</p>
+left out. A value with + or &gt; is a lower bound, one with &lt;= is an upper bound, and n/a is
+unknown.{note}</p>
 <div class=controls><span id=pickers></span><select id=cut aria-label=Partition>
 <option value=''>with or without a partition</option><option value=healthy>no partition</option>
 <option value=partitioned>partition longer than the timeout</option></select>
@@ -87,7 +89,9 @@ def trials_table(
         "titles": {name: definition.text for name in packed if (definition := definition_of(name))},
     }
     note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
-    data = embed_json("rows", {"count": len(rows), "columns": packed}) + embed_json("meta", meta)
+    inexact = [row[INEXACT_CELLS] if stand_for else word_inexact_cells([row]) for row in rows]
+    table = {"count": len(rows), "columns": packed, "inexact": inexact}
+    data = embed_json("rows", table) + embed_json("meta", meta)
     return collapsible_section(
         "trials", "All trials", SECTION.format(note=note if left else "", data=data)
     )
@@ -118,19 +122,21 @@ def average_rows_by_point(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
     """Average the main metrics over the trials of each grid point, whose rows must be adjacent."""
     out = []
     for _, group in groupby(rows, key=lambda row: tuple(row.get(name) for name in PICKERS)):
-        first = next(group)
+        trials = list(group)
+        first = trials[0]
         place = {name: first.get(name) for name in (*COORDINATES, "policy", "duration_us")}
-        trials = 0
         sums = {name: [0.0, 0] for name in FIRST if name not in place}  # [sum, count]
-        for trials, row in enumerate(chain([first], group), 1):
+        for row in trials:
             for name, total in sums.items():
                 if isinstance(value := row.get(name), (int, float)):
                     total[0] += value
                     total[1] += 1
         means: Row = {name: total / known for name, (total, known) in sums.items() if known}
-        omitted = (f"{name}: {trials - n}" for name, (_, n) in sums.items() if 0 < n < trials)
+        count = len(trials)
+        omitted = (f"{name}: {count - n}" for name, (_, n) in sums.items() if 0 < n < count)
         means[OMITTED] = ", ".join(omitted) or None
-        out.append({**place, "replay": _template(manifest, first), "trials": trials, **means})
+        means[INEXACT_CELLS] = word_inexact_cells(trials)
+        out.append({**place, "replay": _template(manifest, first), "trials": count, **means})
     return out
 
 
@@ -145,7 +151,7 @@ def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str
     first = dict.fromkeys(
         (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
     )
-    unlisted = ("key", "wall_rounds", WINDOW_COUNTS, STORED_DOUBTS)
+    unlisted = ("key", "wall_rounds", WINDOW_COUNTS, STORED_DOUBTS, INEXACT_CELLS)
     packed: dict[str, Any] = {}
     seen: dict[str, str] = {}
     spent = left = 0
