@@ -28,6 +28,8 @@ class ProgressLine:
         self.first = -1  # the trials finished before this run, or -1 before the first call
         self.awaiting_actors = 0
         self.untimed = 0  # the trials that had ended at `began`, which is this run's first result
+        # The estimated costs of the finished trials, of all trials, and of the untimed trials.
+        self.cost_done = self.cost_total = self.cost_untimed = 0.0
         self.fraction_done = 0.0
         self.counts = ""
         self.cluster_status = ""
@@ -39,8 +41,11 @@ class ProgressLine:
         """Update the line with the current counts. `newest` is None at the start of a stage."""
         if newest is None and self.first < 0:
             self.first = self.untimed = done + failed
+        self.cost_done = (newest or {}).get("wall_cost_done", self.cost_done)
+        self.cost_total = (newest or {}).get("wall_cost_total", self.cost_total)
         if self.untimed <= self.first:  # The start of Ray and its actors must not count.
             self.untimed = done + failed
+            self.cost_untimed = self.cost_done
             self.began = time.monotonic()
         spent = time.monotonic() - self.began
         timed = done + failed - self.untimed
@@ -54,11 +59,20 @@ class ProgressLine:
         if self.awaiting_actors:  # These trials take longest, so no estimate would hold.
             parts.append(f"{self.awaiting_actors} left to repeat as a check")
         elif timed > 0 and done + failed - self.first >= enough:
-            parts.append(f"{format_time_left(spent * (total - done - failed) / timed)} left")
+            work_left = self._work_left_per_timed_work(total - done - failed, timed)
+            parts.append(f"{format_time_left(spent * work_left)} left")
         self.fraction_done = done / max(1, total)
         self.counts = ", ".join(parts)
         self.message_count = f"{messages / 1e6:.2f} M messages" if messages else ""
         self._show(is_last=done + failed == total and not self.awaiting_actors)
+
+    def _work_left_per_timed_work(self, trials_left: int, timed_trials: int) -> float:
+        """Compare the trials by their cost if that is known, and otherwise by their number."""
+        cost_left = self.cost_total - self.cost_done
+        timed_cost = self.cost_done - self.cost_untimed
+        if trials_left and cost_left > 0 and timed_cost > 0:
+            return cost_left / timed_cost
+        return trials_left / timed_trials
 
     def show_status(self, status: str) -> None:
         """Show how many CPUs of the Ray cluster are in use, or what the sweep is waiting for."""

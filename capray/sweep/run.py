@@ -39,7 +39,14 @@ from capray.ray_actors.cluster.worker_bootstrap import MISSING_FILE_REMEDY
 from capray.ray_actors.engines.engine import REAL, Engine, EngineConfig, make_engine_config
 from capray.ray_actors.jobs.job_ledger import JobLedger
 from capray.ray_actors.jobs.trial_cost import warn_about_large_trials
-from capray.ray_actors.jobs.trial_jobs import FirstJob, Job, Outcome, Site, run_local
+from capray.ray_actors.jobs.trial_jobs import (
+    FirstJob,
+    Job,
+    Outcome,
+    Site,
+    estimate_trial_cost,
+    run_local,
+)
 from capray.record.record import Record
 from capray.record.stored_records import (
     is_real,
@@ -450,6 +457,7 @@ class _RunningSweep:
         self.messages = 0
         self.failed = 0
         self.total = 0
+        self.cost_done = 0.0  # the estimated cost of the trials that this run has finished
         self.has_run_trials = False  # whether there was any trial to run
         self.has_estimated_cost = False
         self.first_error = ""  # the last line of the first failed trial's error
@@ -544,6 +552,7 @@ class _RunningSweep:
         if on_actors and isinstance(engine, Engine) and hasattr(self.progress, "show_note"):
             self.progress.show_note(engine.mixed.describe_repeated_jobs())
         ledger = JobLedger(jobs)
+        total_cost = self.cost_done + sum(estimate_trial_cost(job.scenario) for job in jobs)
         awaiting_actors = {job.key for job in on_actors}
         results = engine.run_and_report_where_jobs_ran(
             jobs, make_row_builder(self.sweep), on_actors
@@ -554,10 +563,12 @@ class _RunningSweep:
             ledger.enter_result(key, is_preliminary=site.awaits_actors)
             if not site.awaits_actors:
                 awaiting_actors.discard(key)
+                self.cost_done += estimate_trial_cost(stage.jobs[key].scenario)
             newest = self.store_outcome(stage, key, outcome, site)
             if newest:
                 newest |= {"wall_rounds": windows, "wall_append_s": time.perf_counter() - began}
                 newest["wall_awaiting_actors"] = len(awaiting_actors)
+                newest |= {"wall_cost_done": self.cost_done, "wall_cost_total": total_cost}
             self.messages += newest.get("messages") or 0
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
         ledger.require_all_results()

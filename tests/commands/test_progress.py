@@ -5,12 +5,15 @@ import os
 import pty
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 
 from capray.commands.sweep_progress_and_report import Progress, point_table
 from capray.common.this_machine import WIPE
-from capray.sweep.progress import format_time_left
+from capray.sweep.grid import Grid, Sweep, Variant
+from capray.sweep.progress import ProgressLine, format_time_left
+from capray.sweep.run import run_sweep
 
 ROWS = [
     (0, 8, 0, None, 0),
@@ -61,6 +64,25 @@ def test_the_wait_before_the_first_result_is_shown_but_does_not_count_for_the_ti
         "0/4 trials, waiting for a free CPU",
         "2/4 trials, 40 s left, 1/1 CPUs in use",
     ]
+
+
+def test_the_time_left_counts_a_large_cluster_for_more_than_a_small_one(monkeypatch, tmp_path):
+    now = 0.0
+    monkeypatch.setattr("capray.sweep.progress.time", SimpleNamespace(monotonic=lambda: now))
+    lines = []
+    line = ProgressLine(lines.append)
+
+    def spend_a_second_on_each_node(done, total, messages, newest, failed):
+        nonlocal now
+        now += newest["nodes"] if newest else 0
+        line(done, total, messages, newest, failed)
+
+    grid = Grid(nodes=(1, 2, 3, 12), durations=("0s",))
+    variant = Variant(label="register", policy="abd")
+    sweep = Sweep(name="s", variants=(variant,), grids=(grid,), seeds=1, at_us=1000, after_us=1000)
+    run_sweep(sweep, tmp_path, engine="local", progress=spend_a_second_on_each_node)
+    assert "2/4 trials, 15 s left" in lines[2]
+    assert "3/4 trials, 12 s left" in lines[3]
 
 
 def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypatch, capsys):
