@@ -68,6 +68,11 @@ def free_bytes() -> int:
     return min((size for size in free if size is not None), default=1 << 62)
 
 
+def free_bytes_in_cgroups() -> int:
+    """Return how much more memory this process and its children may use under their cgroups."""
+    return min(_read_cgroup_free_bytes(), default=1 << 62)
+
+
 def most_pool_workers() -> int:
     """Return the largest useful size of a `ProcessPoolExecutor`, which Windows limits to 61."""
     return min(usable_cpus(), 61) if sys.platform == "win32" else usable_cpus()

@@ -136,6 +136,14 @@ def test_a_packed_fleet_must_fit_on_one_machine(cluster):
     assert requested_cpus(fleets.Fleets(placement="spread"), hosts=100)
 
 
+@pytest.mark.parametrize(("hosts", "shared"), [(100, 2), (198, 2), (199, 3), (1000, 11)])
+def test_a_refusal_names_the_fewest_nodes_per_actor_that_fit(cluster, hosts, shared):
+    cluster.cpus, cluster.actors = [2], 100
+    with pytest.raises(InputError, match=f"Use --nodes-per-actor {shared}, "):
+        requested_cpus(fleets.Fleets(), hosts=hosts)
+    assert requested_cpus(fleets.Fleets(nodes_per_actor=shared), hosts=hosts)
+
+
 def test_a_spread_fleet_uses_more_bundles_than_machines_if_these_differ_in_memory():
     machines = [Machine(4, 9 * ACTOR_BYTES), Machine(4, 3 * ACTOR_BYTES)]
     assert plan_reservation(11, "spread", machines) == (4, 1, 3 * ACTOR_BYTES)

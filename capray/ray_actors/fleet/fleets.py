@@ -177,10 +177,14 @@ class Fleets:
         if self.placement == "spread":
             offer = f"that cannot be divided among the machines' {format_memory(sum(sizes))}"
             spread = "--placement spread on more machines"
+        remedies = f"{spread}, or --engine tasks"
+        for shared in range(most_shared + 1, hosts + 1):
+            if plan_reservation(ceil(hosts / shared), self.placement, machines, most_cpus):
+                remedies = f"--nodes-per-actor {shared}, {remedies}"
+                break
         raise InputError(
             f"engine: The {actors} actors for {hosts} nodes need "
-            f"{format_memory(actors * bytes_per_actor())} of memory, but {offer}. Use a larger "
-            f"--nodes-per-actor, {spread}, or --engine tasks."
+            f"{format_memory(actors * bytes_per_actor())} of memory, but {offer}. Use {remedies}."
         )
 
     def _usable_resources(self, cluster: ClusterState) -> list[Machine]:

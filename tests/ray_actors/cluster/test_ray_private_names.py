@@ -45,6 +45,7 @@ NAMES = {
     "ray._private.utils:detect_fate_sharing_support": None,
     f"{SERVICES}:ConsolePopen": None,
     "ray._private.utils:read_ray_address": None,
+    "ray._private.utils:estimate_available_memory": None,
     "ray._private.worker:ensure_token_if_auth_enabled": None,
     "ray._private.worker:_global_node": None,
     "ray._private.worker:_global_node.is_head": None,

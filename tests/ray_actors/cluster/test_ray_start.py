@@ -8,6 +8,7 @@ from pkgutil import resolve_name
 import pytest
 import ray
 
+from capray.common import this_machine
 from capray.errors import InputError
 from capray.ray_actors.cluster import ray_cluster
 from capray.ray_actors.cluster.ray_internals import CONSTANTS, SERVICES, UV_RUN_VARIABLE
@@ -48,6 +49,18 @@ def start(monkeypatch):
 def test_a_local_ray_gets_the_usable_cpus(start, monkeypatch):
     monkeypatch.setattr(ray_cluster, "usable_cpus", lambda: 7)
     assert start("local")["num_cpus"] == 7
+
+
+def test_a_local_ray_offers_only_the_memory_of_a_nested_cgroup(start, monkeypatch, tmp_path):
+    for folder in ("self", "slurm/job"):
+        (tmp_path / folder).mkdir(parents=True)
+    (tmp_path / "self/cgroup").write_text("0::/slurm/job")
+    (tmp_path / "slurm/memory.max").write_text("400000000")
+    monkeypatch.setattr(this_machine, "PROC", tmp_path)
+    monkeypatch.setattr(this_machine, "CGROUPS", tmp_path)
+    resources = resolve_name("ray._private.resource_and_label_spec:ResourceAndLabelSpec")()
+    start("local", lambda: resources.resolve(is_head=True, node_ip_address="127.0.0.1"))
+    assert resources.memory + resources.object_store_memory == 400_000_000
 
 
 @pytest.mark.parametrize(
