@@ -4,9 +4,9 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from .outputs import Texts
 from .states import SLOWER_NODE_S, STATES
 
+Texts = dict[str, dict[str, str]]  # The text of each source, such as the terminal, in each state.
 Phrases = dict[tuple[str, ...], str]  # Each phrase with the line in which it stands.
 # The ticks of an axis, digests and progress lines change with the values, but state none of them.
 NO_CLAIM = re.compile(r"^\s*\d*[05]\s*$|[0-9a-f]{32}| left, |Best settings after")
@@ -36,6 +36,15 @@ class Fault(NamedTuple):
 def states_for(doubts: Sequence[str]) -> list[str]:
     """Return the states in which an output must run, so that `find_faults` can check `doubts`."""
     return list(dict.fromkeys(["large", *(STATES[it].resembles for it in doubts), *doubts]))
+
+
+def can_skip(state: str, texts: Texts) -> bool:
+    """Return whether a state is a doubt about values that the output has turned out not to show."""
+    base = STATES[state].resembles
+    return bool(base) and all(
+        _list_lines(text) == _list_lines(texts["large"].get(source, ""))
+        for source, text in texts[base].items()
+    )
 
 
 def find_faults(texts: Texts) -> list[Fault]:

@@ -1,6 +1,7 @@
 """List the outputs that the differential test checks, and run one of them in several states."""
 
 import contextlib
+import gc
 import io
 import json
 import os
@@ -8,15 +9,16 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Hashable, Sequence
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from .faults import Texts, can_skip
 from .states import overwrite
 from .texts import read_texts
 
 ROOT = Path(__file__).parents[3]
-Texts = dict[str, dict[str, str]]  # The text of each source, such as the terminal, in each state.
 
 CUT = "--nodes 3 --rate 3 --partition leader-minority --for 8s --engine local"
 SWEEP = "sweep --policy redis,ap --nodes 3 --durations 4s,8s --seeds 2 --engine local"
@@ -75,31 +77,35 @@ class OverwrittenTrials:
     """Makes capray simulate and measure each trial only once, and puts its row into `state`."""
 
     def __init__(self) -> None:
-        from importlib import import_module
-
         self.state = "exact"
-        self.records: dict[str, Any] = {}
-        self.rows: dict[tuple[int, str], Any] = {}
+        self.results: dict[Hashable, Any] = {}
         import_module("capray.common.this_machine").usable_cpus = lambda: 1
         measures = import_module("capray.measures.measure")
+        self._measure = measures.measure_trial
+        measures.measure_trial = self.measure
         trial = import_module("capray.simulation.trial")
-        self._measure, measures.measure_trial = measures.measure_trial, self.measure
-        self._simulate, trial.simulate = trial.simulate, self.simulate
+        self._simulate = trial.simulate
+        trial.simulate = self.simulate
         import_module("capray.ray_actors.jobs.trial_jobs")._simulate = self.simulate
+        sweeps = import_module("capray.sweep.run")
+        self._count_windows = sweeps.window_count_columns
+        sweeps.window_count_columns = self.count_windows
         import_module("capray.commands.support.live_page").WAIT_S = 3600
 
     def simulate(self, scenario: Any, seed: int = 0, *_: Any) -> Any:
-        key = repr((scenario, seed))
-        if key not in self.records:
-            self.records[key] = self._simulate(scenario, seed)
-        return self.records[key]
+        return self._call_once(repr((scenario, seed)), self._simulate, scenario, seed)
 
     def measure(self, seen: Any) -> Any:
-        key = id(seen.record), repr(seen.needs)
-        if key not in self.rows:  # The record stays alive, so that no other record gets its id.
-            self.rows[key] = self._measure(seen), seen.record
-        row, _ = self.rows[key]
+        row = self._call_once((id(seen.record), repr(seen.needs)), self._measure, seen)
         return overwrite(type(row)(row), self.state)
+
+    def count_windows(self, scenario: Any, seen: Any) -> Any:
+        return self._call_once(id(seen.record), self._count_windows, scenario, seen)
+
+    def _call_once(self, key: Hashable, function: Callable[..., Any], *arguments: Any) -> Any:
+        if key not in self.results:  # The arguments stay alive, so that no id is used again.
+            self.results[key] = function(*arguments), arguments
+        return self.results[key][0]
 
 
 def _run_in_state(commands: str, state: str, trials: OverwrittenTrials) -> dict[str, str]:
@@ -129,8 +135,11 @@ def _run_in_state(commands: str, state: str, trials: OverwrittenTrials) -> dict[
 
 def _main(result: str, commands: str, *states: str) -> None:
     trials = OverwrittenTrials()
+    gc.set_threshold(100_000, 50, 1000)  # A full collection would visit every stored record.
     texts = {}
     for state in states:
+        if can_skip(state, texts):
+            continue
         with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder):
             texts[state] = _run_in_state(commands, state, trials)
     Path(result).write_text(json.dumps(texts), encoding="utf-8")

@@ -1,8 +1,10 @@
 """Turn pages, figures and tables into the lines of text that a reader sees."""
 
 import html
+import json
 import re
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +26,7 @@ def read_texts(path: Path) -> dict[str, str]:
     if "rows" in embedded:
         embedded["rows"] = list(_list_cells_of_trials(embedded["rows"]))
     return {str(path): strip_markup(text)} | {
-        f"{path}#{name}": "\n".join(_list_embedded_lines(value)) for name, value in embedded.items()
+        f"{path}#{name}": _read_embedded(json.dumps(value)) for name, value in embedded.items()
     }
 
 
@@ -46,12 +48,18 @@ def _list_cells_of_trials(table: dict[str, Any]) -> Iterator[str]:
                 yield f"{name}:{inexact.get(name, value)}"
 
 
+@cache  # Most figures are the same in every state.
+def _read_embedded(json_text: str) -> str:
+    return "\n".join(_list_embedded_lines(json.loads(json_text)))
+
+
 def _list_embedded_lines(value: Any) -> Iterator[str]:
     if isinstance(value, str):
         yield strip_markup(value)
     elif isinstance(value, list):
         for item in value:
-            yield from _list_embedded_lines(item)
+            if isinstance(item, str | list | dict):
+                yield from _list_embedded_lines(item)
     elif isinstance(value, dict):
         if value.get("type") in ("scatter", "scattergl", "bar") and "y" in value:
             yield from _list_plotted_points(value)
