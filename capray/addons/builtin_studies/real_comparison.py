@@ -19,7 +19,7 @@ from capray.addons.builtin_studies.real_measurements import Measurement, Measure
 from capray.addons.real_servers.agreement import NEVER, judge_agreement
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import is_ok, kind_of
-from capray.measures.readings import Doubt, Kind, Reading
+from capray.measures.readings import Kind, Reading
 from capray.plotting.study_reports.trial_ranges import (
     RangePlot,
     Values,
@@ -36,7 +36,7 @@ from capray.sweep.study_framework.measured_vs_published import (
     group_by,
 )
 from capray.sweep.study_framework.text_table import TextTable
-from capray.sweep.study_framework.trial_readings import as_reading, number_of, read_trial
+from capray.sweep.study_framework.trial_readings import as_reading, read_trial
 
 NEVER_TEXT = "never"  # JSON has no infinity, so an answer holds this text in place of NEVER.
 # Even with a perfect model, a real run falls outside the range of n trials with probability
@@ -111,33 +111,23 @@ def is_measured_scenario(digests: Collection[str], rows: Sequence[Row]) -> bool:
     return bool(rows) and all(row.get("scenario") in digests for row in rows)
 
 
-def _lacks_only_time(reading: Reading) -> bool:
-    """Return whether a bound was exact when its trial ended, although it could have grown later."""
-    is_lower_bound = reading.kind in (Kind.AT_LEAST, Kind.NEVER_ENDED)
-    return is_lower_bound and reading.doubts.keys() <= {Doubt.UNSETTLED}
-
-
 def is_in_simulated_range(
     stored: MeasurementFile, measurement: Measurement, metric: str, simulated: Values
 ) -> bool | None:
     """Return whether a real median lies in the trials' range, or None if unknown or not judged.
 
     Only exact values can prove an agreement, and a difference must hold for all that a bound allows.
-    If the real runs ended when the trials do, the values at that time are compared instead.
     """
     definition = stored.metrics[metric]
     if not definition.is_judged:
         return None
     exact: list[float | None] = []
     possible: list[float] = []
-    ends_alike = stored.sources[measurement.source].ends_with_trials
     for reading in map(as_reading, simulated):
         if definition.is_event and reading.kind in (Kind.NEVER_ENDED, Kind.NOT_APPLICABLE):
             exact.append(NEVER)
         elif reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE):
             exact.append(reading.exact)
-        elif ends_alike and _lacks_only_time(reading):
-            exact.append(number_of(reading))
         else:
             least = (reading.waited_us or 0) if reading.never_ended else max(reading.low, 0)
             possible += [least, min(reading.high, sys.float_info.max)]

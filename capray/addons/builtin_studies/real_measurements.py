@@ -58,8 +58,6 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A series of runs that share a server version and a method, with each metric's precision.
 
     `is_published` marks runs that other people made and published. All other runs are our own.
-    `ends_with_trials` says that the real values were counted at the time at which the trials end,
-    whether or not the cluster had settled. A simulated value that could still grow is then comparable.
     """
 
     database: str
@@ -67,7 +65,6 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     method: str
     precision: dict[str, Precision]
     is_published: bool = False
-    ends_with_trials: bool = False
 
 
 class RealValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -80,34 +80,28 @@ def test_a_mysql_outage_that_outlasts_the_clients_is_a_bound(monkeypatch, promot
 
 
 @pytest.mark.parametrize(
-    ("simulated", "ends_with_trials", "agrees"),
+    ("simulated", "agrees"),
     [
-        ([lost(10)], False, True),
-        ([lost(10, UNSETTLED)], False, None),
-        ([lost(3, UNSETTLED)], False, None),
-        ([lost(20, UNSETTLED)], False, False),
-        ([lost(10), lost(20, UNSETTLED)], False, True),
-        ([lost(0, NO_WRITE)], False, None),
-        ([lost(10, UNSETTLED)], True, True),
-        ([lost(3, UNSETTLED)], True, False),
-        ([lost(10, UNCHECKED)], True, None),
+        ([lost(10)], True),
+        ([lost(10, UNSETTLED)], None),
+        ([lost(3, UNCHECKED)], None),
+        ([lost(20, UNSETTLED)], False),
+        ([lost(10), lost(20, UNSETTLED)], True),
+        ([lost(0, NO_WRITE)], None),
     ],
 )
-def test_a_bound_agrees_only_with_a_real_value_from_the_same_time(
-    simulated, ends_with_trials, agrees
-):
-    stored = parse_measurements(f"""
-        metrics.lost = {{ title = "lost", is_loss = true }}
+def test_a_bound_can_differ_from_a_real_value_but_cannot_agree_with_it(simulated, agrees):
+    stored = parse_measurements("""
+        metrics.lost = { title = "lost", is_loss = true }
         [sources.ours]
         database = ""
         server = ""
         method = ""
         precision.lost = 1
-        ends_with_trials = {str(ends_with_trials).lower()}
         [[measurements]]
         name = "it"
         source = "ours"
-        scenario = {{}}
+        scenario = {}
         values.lost.median = 10
     """)
     assert is_in_simulated_range(stored, stored.named("it"), "lost", simulated) is agrees
