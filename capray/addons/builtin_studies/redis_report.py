@@ -15,7 +15,11 @@ from capray.addons.builtin_studies.redis_answers import (
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.plotting.figures.interactive.style import LineStyle, apply_common_layout
-from capray.plotting.study_reports.drawing import describe_trial_count, plot_against_setting
+from capray.plotting.study_reports.drawing import (
+    describe_trial_count,
+    make_scatter,
+    plot_against_setting,
+)
 from capray.plotting.study_reports.trial_ranges import describe_trials, format_range
 from capray.replica import SECOND
 from capray.sweep.grid import Sweep
@@ -125,6 +129,16 @@ def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     )
 
 
+def _separate_bounds(drawn: go.Figure, name: str, series: Sequence[Answer]) -> None:
+    """Take the lower bounds out of the line `name`, and draw them as open triangles."""
+    [line] = drawn.select_traces({"name": name})
+    bounds = [answer.simulated if answer.bound else None for answer in series]
+    line.y = [None if answer.bound else answer.simulated for answer in series]
+    style = LineStyle(line.marker.color, "triangle-up-open", "")
+    hover = f"{name}: at least %{{y:,.4g}}"
+    drawn.add_trace(make_scatter(name, line.x, bounds, style, 10, hover=hover, showlegend=False))
+
+
 def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
     """Plot the simulated, predicted and measured lost writes against the partition's duration."""
     references = {
@@ -143,6 +157,10 @@ def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
     drawn.update_xaxes(title="partition duration (s)", rangemode="tozero")
     drawn.update_yaxes(title="lost acknowledged writes", rangemode="tozero")
     summary = describe_trial_count(answer["trials"] for answer in losses)
+    if any(answer.bound and answer.simulated is not None for answer in losses):
+        summary += ". An open triangle is a lower bound, and no line joins it to other points."
+        for name, series in by_line.items():
+            _separate_bounds(drawn, name, series)
     return apply_common_layout(
         drawn, "Acknowledged writes that Redis loses in a split brain", summary, 520
     )
