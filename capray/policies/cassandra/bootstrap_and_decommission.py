@@ -16,11 +16,11 @@ A joining node bootstraps as follows (joinTokenRing, dht.BootStrapper, dht.Range
 A node in its own seed list does not bootstrap (shouldBootstrap). It takes over its token ranges at
 once and without their data, and it refuses to replace another node (prepareForReplacement).
 
-A live node leaves by streaming its ranges to their new replicas (decommission). That is rejected if
-too few nodes would remain for the replication factor, which is at least 3 because of
-system_distributed. For a dead node, the new replicas fetch the ranges from the remaining replicas
-(removeNode, restoreReplicaCount). The operator waits with that removal until the node is marked
-down.
+A live node leaves by streaming its ranges to their new replicas, and its hints to the closest live
+peer that stays (decommission, unbootstrap, transfer_hints_on_decommission). That is rejected if too
+few nodes would remain for the replication factor, which is at least 3 because of system_distributed.
+For a dead node, the new replicas fetch the ranges from the remaining replicas (removeNode,
+restoreReplicaCount). The operator waits with that removal until the node is marked down.
 
 The simulated operator works through one member, which forwards an order to the node concerned. Both
 keep the order on disk until it has taken effect, because a real operator and the JVM option
@@ -44,6 +44,7 @@ from capray.policies.cassandra.messages import (
     RangeRequest,
     RangeRows,
     RestoreReplicas,
+    TransferredHints,
 )
 from capray.policies.cassandra.shared_node_state import SETTLE_US, Server
 from capray.policies.cassandra.topology import (
@@ -62,6 +63,7 @@ FAILED_BOOTSTRAP_US = 300_000_000  # Gossiper: cassandra.failed_bootstrap_timeou
 SCHEMA_US = 2_000_000  # StorageService.waitForSchema polls every second after gossip has settled.
 REPEAT_REMOVAL_US = 60_000_000  # the simulated operator's patience with `nodetool removenode`
 SYSTEM_REPLICAS = 3  # the replication factor of the keyspace system_distributed
+HINTS = -1  # This number stands for a leaving node's hints among the ranges that it streams.
 JOINS_WITHOUT_DATA = (
     "It joins without any data, because a seed does not bootstrap, so its reads miss rows until "
     "`nodetool repair` has run. Remove a node from its own seed list before it joins "
@@ -421,8 +423,29 @@ class Membership:
                     self.awaited.setdefault(new_replica, set()).add(place)
         for new_replica, places in self.awaited.items():
             host.send(new_replica, RangeRows(tuple(host.rows(places)), tuple(sorted(places))))
+        self._transfer_hints()
         host.later(self.delay_us, self.give)
         self._finish_if_streamed()
+
+    def _transfer_hints(self) -> None:
+        """Send this leaving node's hints to the closest live peer that stays in the ring."""
+        host = self.host
+        staying = set(host.topology.normal.values()) - host.topology.leaving - {host.node}
+        living = host.living(tuple(sorted(staying)))
+        if living and host.hints.targets():
+            successor = min(living, key=host.distance)
+            self.awaited.setdefault(successor, set()).add(HINTS)
+            host.send(successor, TransferredHints(host.hints.close_for_transfer()))
+
+    def on_transferred_hints(self, src: int, message: TransferredHints) -> None:
+        """Apply a leaving node's hints for this node, and store its hints for other nodes."""
+        host = self.host
+        for target, (key, cell, made_at) in message.hints:
+            if target == host.node:
+                host.apply_hint(key, cell, made_at)
+            else:
+                host.hints.write(target, key, cell, made_at)
+        host.send(src, RangeDone((HINTS,)))
 
     def on_range_request(self, src: int, message: RangeRequest) -> None:
         """Stream the rows of the requested token ranges to the node that asked for them."""
@@ -431,6 +454,8 @@ class Membership:
 
     def on_range_done(self, src: int, message: RangeDone) -> None:
         """Handle a peer's confirmation that it has received its streamed token ranges."""
+        if HINTS in message.places and HINTS in self.awaited.get(src, ()):
+            self.host.hints.delete_transferred()
         if src in self.awaited:
             self._mark_streamed(src, message.places)
         elif src in self.heirs:

@@ -48,6 +48,7 @@ WRITING = (
     verb.HintMessage,
     verb.StreamedRows,
     verb.RangeRows,
+    verb.TransferredHints,
     verb.Prepare,
     verb.Propose,
     verb.Commit,

@@ -51,6 +51,8 @@ class ArrivalTable:
         self.total = np.zeros(nodes, np.int64)
         # This includes the intervals that have left the window. It is 0 if there is no window.
         self.count = np.zeros(nodes, np.int64)
+        self.past = np.zeros(nodes, np.int64)
+        self.past_us = 0
         # Interval number i is in row i % SAMPLES, and unused entries are 0. These tables are the
         # largest part of a trial's memory.
         is_narrow = max(initial_us, max_interval_us) < 2**31
@@ -61,6 +63,8 @@ class ArrivalTable:
         if not count:
             return None
         window = ArrivalWindow(self.last.item(node), self.total.item(node), self.max_interval_us)
+        window.past = self.past.item(node)
+        window.past_us = self.past_us
         ring = self.intervals[: min(count, SAMPLES), node].tolist()
         oldest = count % len(ring)
         window.intervals = array("q", ring[oldest:] + ring[:oldest])
@@ -69,6 +73,7 @@ class ArrivalTable:
     def __setitem__(self, node: int, window: ArrivalWindow | None) -> None:
         self.intervals[:, node] = 0
         self.count[node] = count = 0 if window is None else len(window.intervals)
+        self.past[node] = 0 if window is None else window.past
         if window is not None:
             if count > len(self.intervals):
                 self._grow()
@@ -76,9 +81,11 @@ class ArrivalTable:
             self.last[node] = window.last
             self.total[node] = window.total
 
-    def start(self, now: int, initial_us: int) -> None:
-        """Start to track every node at `now`, assuming a first interval of `initial_us`."""
-        self.intervals[0] = self.total[:] = initial_us
+    def start(self, now: int, initial_us: int, is_full: bool = False) -> None:
+        """Start to track every node at `now`, as a new `ArrivalWindow` does."""
+        self.intervals[0] = self.past_us = initial_us
+        self.past[:] = SAMPLES - 1 if is_full else 0
+        self.total[:] = initial_us * (1 + self.past)
         self.last[:] = now
         self.count[:] = 1
 
@@ -97,7 +104,9 @@ class ArrivalTable:
             self._grow()
             dropped = self.intervals.take(slots)
         self.intervals.put(slots, intervals)
-        self.total[nodes] += intervals - dropped
+        has_past = self.past[nodes] > 0
+        self.past[nodes] -= has_past
+        self.total[nodes] += intervals - dropped - has_past * self.past_us
         self.count[nodes] = counts + 1
 
     def _grow(self) -> None:
@@ -117,8 +126,8 @@ class ArrayGossiper(Gossiper):
         self.version_view = np.frombuffer(versions, np.uint32)
         self.sent_generations = PackedNumbers(b"")
 
-    def _watch_all_nodes(self, now: int) -> None:
-        self.table.start(now, self.initial_us)
+    def _watch_all_nodes(self, now: int, initial_us: int, is_full: bool) -> None:
+        self.table.start(now, initial_us, is_full)
         self.table[self.host.node] = None
 
     def _build_syn(self) -> GossipSyn:
@@ -187,7 +196,7 @@ class ArrayGossiper(Gossiper):
     def _find_suspects(self, now: int) -> list[int]:
         table = self.table
         silence_us = now - table.last
-        counts = np.minimum(table.count, SAMPLES)
+        counts = np.minimum(table.count + table.past, SAMPLES)
         # Floating-point numbers only select the candidates, which are then judged exactly.
         is_candidate = silence_us * counts > table.total * (self.threshold * BELOW_LN_10)
         return [

@@ -12,6 +12,8 @@ The rules come from the package `hints` of Cassandra 5.0:
 - No hint is stored after the hint window. The window starts when the node is marked down, and since
   version 4.1 also when the oldest stored file was created (StorageProxy.shouldHint,
   HintsStore.findOldestHintTimestamp).
+- A node that is decommissioned flushes its hints and transfers them all to a live peer, which stores
+  those that are meant for other nodes (HintsService.transferHints, HintVerbHandler).
 
 A page here is 64 KiB and is sent at once, followed by the throttle's pause. A real page is 512 KiB
 (HintsReader.PAGE_SIZE), and is sent hint by hint at the throttle's pace.
@@ -30,6 +32,9 @@ from capray.policies.common.lww_cells import Cell
 
 PAGE_BYTES = 64 << 10  # This takes 0.25 s at the default throttle with five nodes.
 DISPATCH_US = 10_000_000  # HintsService.startDispatch
+# The flush's timer starts in StorageService.initServer, and the dispatch's at the end of prepareToJoin.
+# The only wait between them is one step of Gossiper.doShadowRound.
+SHADOW_ROUND_US = 1_000_000
 DELIVERY_THREADS = 2  # max_hints_delivery_threads
 Hint = tuple[str, Cell, int]  # key, cell, when the hint was made
 
@@ -77,6 +82,7 @@ class Hints:
         self.stores: dict[int, Store] = {}
         self.opened: dict[int, int] = {}  # number of a file -> when it was opened
         self.next_file = 1
+        self.last_transferred = 0  # the number of the newest file that was sent to a successor
         self.next_page = 1
         self.ticking = False
         self.is_paused = False  # whether the node sends no more hints, because it is draining
@@ -110,12 +116,15 @@ class Hints:
         waiting = store.files if store.dispatch is None else store.files[1:]
         return self.opened[waiting[0][0]] if waiting else None
 
-    def write(self, target: int, key: str, cell: Cell) -> None:
-        """Store a hint for `target` in the memory buffer, where it stays until the next flush."""
+    def write(self, target: int, key: str, cell: Cell, made_at: int | None = None) -> None:
+        """Store a hint for `target` in the memory buffer, where it stays until the next flush.
+
+        A hint from another node keeps the time `made_at`, from which its expiry counts.
+        """
         if not self.buffer:
             period = self.host.settings.hints_flush_period_us
             self.host.later(self._time_to_next_run(period, self.flush_phase), self.flush)
-        self.buffer.append((target, (key, cell, self.host.now)))
+        self.buffer.append((target, (key, cell, self.host.now if made_at is None else made_at)))
 
     def _time_to_next_run(self, period: int, phase: int) -> int:
         """Return the microseconds until the next run of a periodic task."""
@@ -160,6 +169,32 @@ class Hints:
             self.next_file = max(self.next_file, number)
         if files:
             self._schedule_trigger()
+
+    # ---- transferring ----------------------------------------------------------------------------
+    def close_for_transfer(self) -> tuple[tuple[int, Hint], ...]:
+        """Flush and close all hint files, and return their undelivered hints with their targets."""
+        self.flush()
+        self.last_transferred = self.next_file
+        hints: list[tuple[int, Hint]] = []
+        for target, store in sorted(self.stores.items()):
+            store.writer = []
+            stored = [hint for _, file in store.files for hint in file]
+            hints += [(target, hint) for hint in stored[store.offset :]]
+        return tuple(hints)
+
+    def delete_transferred(self) -> None:
+        """Delete the files that a peer has taken over, unless their delivery has begun meanwhile."""
+        for target, store in sorted(self.stores.items()):
+            if store.dispatch is not None or target in self.line:
+                continue
+            while store.files and store.files[0][0] <= self.last_transferred:
+                self._delete_first_file(target, store)
+
+    def _delete_first_file(self, target: int, store: Store) -> None:
+        number, _ = store.files.pop(0)
+        del self.opened[number]
+        store.offset = 0
+        self.host.persist(("hints-sent", target, number), sync=False)
 
     # ---- sending ---------------------------------------------------------------------------------
     def trigger(self) -> None:
@@ -235,14 +270,12 @@ class Hints:
         """Move past an acknowledged batch of hints, and delete its file after the last batch."""
         dispatch = store.dispatch
         assert dispatch is not None
-        number, hints = store.files[0]
+        _, hints = store.files[0]
         sent_bytes = HintMessage.size * (dispatch.end - dispatch.offset)
         dispatch.offset = dispatch.end
         if dispatch.offset == len(hints):
-            del store.files[0]
-            del self.opened[number]
-            store.offset = dispatch.offset = 0
-            self.host.persist(("hints-sent", target, number), sync=False)
+            self._delete_first_file(target, store)
+            dispatch.offset = 0
             if len(store.files) <= (1 if store.writer else 0):
                 store.dispatch = None
                 self.host.cancel_later(self._page_due, target)

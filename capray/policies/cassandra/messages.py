@@ -361,4 +361,14 @@ class RestoreReplicas(Message, frozen=True):
     size = 60
 
 
+class TransferredHints(Message, frozen=True):
+    """The hints of a node that is being decommissioned, each with the node for which it is meant."""
+
+    hints: tuple[tuple[int, tuple[str, Cell, int]], ...]
+
+    @property
+    def size(self) -> int:  # type: ignore[override]
+        return HintMessage.size * len(self.hints)
+
+
 MESSAGES = messages_in(__name__)

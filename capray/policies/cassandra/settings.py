@@ -157,7 +157,8 @@ class CassandraSettings(Settings, frozen=True):
     past_reads: The number of 5 ms reads that each coordinator has served before the trial. They set
         the p99 latency for speculative retry. With any such reads, the dynamic snitch has also
         measured every peer as slower than the coordinator's own replica, and first_read_latency
-        applies only after a restart. The default of 0 is a new cluster, and --config assumes 1000.
+        applies only after a restart. The failure detector then starts with a full window of past
+        heartbeats. The default of 0 is a new cluster, and --config assumes 1000.
     past_read_timeouts: The mean number of read timeouts in each node's latency histogram at the
         start of the trial, for example from an earlier partition. Each trial samples between 0 and
         twice this number. If timeouts exceed 1% of the histogram, speculative retry stops. The
