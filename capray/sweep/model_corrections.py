@@ -102,6 +102,10 @@ def _may_use_remote_hosts(scenario: Scenario) -> bool:
     return any(getattr(client.settings, "used_hosts_per_remote_dc", 0) for client in clients)
 
 
+def _can_be_extended(scenario: Scenario) -> bool:
+    return scenario.runs_until_settled and bool(scenario.faults)
+
+
 CORRECTIONS = (
     ModelCorrection(
         1,
@@ -329,6 +333,36 @@ CORRECTIONS = (
         ("mysql",),
         "The seed now selects the phase of the redo log's periodic sync.",
         _is_unscripted_with("syncs_each_commit", False),
+    ),
+    ModelCorrection(
+        12,
+        ("cassandra",),
+        "Hints are now flushed 1 s before their dispatch, as after a real server's start.",
+        _is_unscripted_with("hinted_handoff", True),
+    ),
+    ModelCorrection(
+        12,
+        ("cassandra",),
+        "With past_reads, the failure detector now starts with a full window of heartbeats.",
+        lambda scenario: bool(getattr(scenario.policy_settings, "past_reads", 0)),
+    ),
+    ModelCorrection(
+        12,
+        ("cassandra",),
+        "A node that is decommissioned now transfers its hints to a peer.",
+        _changes_members,
+    ),
+    ModelCorrection(
+        12,
+        tuple(POLICIES),
+        "A trial without leaders now continues until the replicas agree.",
+        lambda scenario: _can_be_extended(scenario) and not scenario.policy_class.has_leader,
+    ),
+    ModelCorrection(
+        12,
+        tuple(POLICIES),
+        "A trial in which no request ever succeeded is no longer extended.",
+        _can_be_extended,
     ),
 )
 # This correction changes the scenarios themselves, so only a sweep's specification shows whether it

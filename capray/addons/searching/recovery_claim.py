@@ -16,8 +16,9 @@ from capray.ray_actors.jobs.watchdog import watch_for_stall
 from capray.record.record import Operation, Unsettled
 from capray.replica import SECOND, PendingWork, majority
 from capray.scenario.fault_kinds import kind_named
+from capray.simulation.member_positions import final_node_by_member_position
 from capray.simulation.nodes.node_status import WRITES
-from capray.simulation.trial import Trial, final_node_by_member_position
+from capray.simulation.trial import Trial
 
 RECOVERS = "recovers"
 # If a minority stays down, the others get this long to accept writes again.

@@ -8,6 +8,8 @@ same history as one whose duration was fixed at that length.
 A fault that never ends, or a node that needs an operator, can keep other nodes waiting forever.
 Their symptoms therefore prolong the trial only until the database's slowest reaction is over.
 Under an endless fault, a policy's own pending work still counts after that (`_lasting_work`).
+
+In a database without leaders, the trial also waits until the replicas agree (`_replicas_behind`).
 """
 
 from __future__ import annotations
@@ -22,14 +24,17 @@ from capray.replica import MINUTE, SECOND, PendingWork, majority
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import DEFAULT_AFTER_US
 from capray.simulation.events import FAULT, push
+from capray.simulation.member_positions import final_node_by_member_position
 from capray.simulation.net.active_fault import KEEP_DOWN
 from capray.simulation.nodes.node_status import NodeStatus
+from capray.simulation.replica_agreement import KeyState, find_replicas_behind
 
 if TYPE_CHECKING:
     from capray.simulation.net.network import Network
 
 STEP_US = 10 * SECOND
 LIMIT_US = 10 * MINUTE  # The workload ends this long after the last fault, settled or not.
+IN_FLIGHT_US = 2 * SECOND  # Replicas may still differ in the writes that are younger than this.
 # The nodes report two microseconds before the workload ends, and the network decides in the next.
 LEAD_US = 2
 # These events come after the other fault events of their instant. Their number is fixed, because a
@@ -47,12 +52,15 @@ class Settling:
     Attributes:
         extension_us: How much longer the trial runs than its scenario planned.
         unsettled: What was under way at the latest check.
+        due_us: The time up to which replicas without a leader must agree on all writes. It stops
+            advancing once nothing else is under way, because slow gossip always lacks some write.
     """
 
     def __init__(self, network: Network) -> None:
         self.network = network
         self.extension_us = 0
         self.unsettled: list[Unsettled] = []
+        self.due_us = 0
         self.statuses: dict[int, NodeStatus] = {}
 
     @property
@@ -85,11 +93,59 @@ class Settling:
         self.unsettled, can_improve = self._assess()
         if self._has_endless_fault():
             self.unsettled.extend(self._deposed_leaders(self._members()))
+        if can_improve or self.due_us < self._calm_since() + DEFAULT_AFTER_US - IN_FLIGHT_US:
+            self.due_us = self.load_us - IN_FLIGHT_US
+        for node in sorted(self._replicas_behind()):
+            what = "still disagreed with another replica"
+            self.unsettled.append(
+                Unsettled(node, what, can_lose_writes=False, can_cause_outage=False)
+            )
+            can_improve = True
+        can_improve = can_improve and not self._has_never_worked()
         latest_us = min(self._calm_since() + LIMIT_US, scenario.longest_load_us)
         if can_improve and scenario.runs_until_settled and self.load_us < latest_us:
             self.extension_us += STEP_US
             self._notify_hosts(t, "extend", self.load_us)
             self.schedule_check()
+
+    def _has_never_worked(self) -> bool:
+        """Return whether all requests have failed, including some from before the first fault."""
+        statuses = self.statuses.values()
+        was_tried = any(status.began_before_faults for status in statuses)
+        return was_tried and not any(status.has_succeeded for status in statuses)
+
+    def _replicas_behind(self) -> set[int]:
+        """Return the running replicas that disagree with another although they could agree.
+
+        Only later writes may remove such a difference, so nothing is returned if no client writes.
+        A partition that never ends lets replicas agree only if they are cut off from the same nodes.
+        """
+        network = self.network
+        scenario = network.scenario
+        running = {host: it for host, it in self._members().items() if it.is_running}
+        if not any(it.keys for it in running.values()):
+            return set()
+        if not any(it.can_write for it in running.values()):
+            return set()
+        links = {link for it in network.fault_windows if it.until is None for link in it.blocked}
+        sides: dict[frozenset[int], dict[int, dict[str, KeyState]]] = {}
+        for node, status in running.items():
+            unreachable = frozenset(
+                dst if src == node else src for src, dst in links if node in (src, dst)
+            )
+            sides.setdefault(unreachable, {})[node] = status.keys
+        outcomes = self._change_outcomes()
+        changes = [it for index, it in enumerate(network.fault_windows) if outcomes.get(index)]
+        positions = final_node_by_member_position(scenario, changes)
+
+        def replicas_of(key: str) -> Iterable[int]:
+            if positions is None:
+                return scenario.placement(key)
+            settings = scenario.policy_settings
+            return scenario.policy_class.placement_after(key, scenario.nodes, settings, positions)
+
+        behind = (find_replicas_behind(side, replicas_of, self.due_us) for side in sides.values())
+        return set[int]().union(*behind)
 
     def _notify_hosts(self, t: int, what: str, *arguments: int) -> None:
         """Queue the event `what` for every node and remote client, for example to ask for status.

@@ -13,6 +13,7 @@ import msgspec
 from capray.record.operation_kinds import READS
 from capray.record.record import Operation
 from capray.replica import SECOND, PendingWork
+from capray.simulation.replica_agreement import KeyState, summarize_versions
 
 if TYPE_CHECKING:
     from capray.simulation.nodes.node import Node
@@ -41,6 +42,9 @@ class NodeStatus(msgspec.Struct, kw_only=True):
         can_read: The same for the reads of a remote client. A node's own client reports None.
         acknowledged: The key and the start of a write that every replica should have by now.
         stored_at: When the replica last stored a write, or -1 if it has reported none.
+        has_succeeded: Whether any request of the client has succeeded.
+        began_before_faults: Whether the client sent a request before the first fault.
+        keys: What the replica holds, if the trial waits for replicas without a leader to agree.
     """
 
     is_running: bool
@@ -54,6 +58,9 @@ class NodeStatus(msgspec.Struct, kw_only=True):
     can_read: bool | None = None
     acknowledged: tuple[str, int] | None
     stored_at: int
+    has_succeeded: bool = False
+    began_before_faults: bool = False
+    keys: dict[str, KeyState] = {}
 
 
 def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) -> str:
@@ -72,6 +79,8 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
         if node.id >= node.scenario.nodes:
             reads = [op for op in history if op.f in READS]
             can_read = _is_served(reads, now, first_fault_at, calm_since)
+    scenario = node.scenario
+    waits_for_agreement = scenario.runs_until_settled and not scenario.policy_class.has_leader
     status = NodeStatus(
         is_running=is_running,
         exit_reason=exit_reason,
@@ -86,6 +95,9 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
             history, max(calm_since, now - REPLICATION_US), now - RECENT_US
         ),
         stored_at=node.versions[-1].at if node.versions else -1,
+        has_succeeded=any(op.type == "ok" for op in history),
+        began_before_faults=any(op.invoke < first_fault_at for op in history),
+        keys=summarize_versions(node.versions) if waits_for_agreement else {},
     )
     return msgspec.json.encode(status).decode()
 

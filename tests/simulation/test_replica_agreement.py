@@ -1,0 +1,138 @@
+"""A trial of a database without leaders continues until its replicas agree, and no longer."""
+
+import pytest
+from support.record_builders import S, applied
+
+import capray
+from capray.record.record import Version
+from capray.simulation.replica_agreement import find_replicas_behind, summarize_versions
+
+CUT = {"shape": "isolate", "at": "2s", "for": "25s"}
+WITHOUT_HINTS = {
+    "policy": "cassandra",
+    "nodes": 3,
+    "settings": {"hinted_handoff": False},
+    "workload": {"total_rate": 6, "keys": 40},
+    "faults": [CUT],
+    "final_reads": False,
+    "clients": [],
+}
+
+
+def behind(*logs):
+    states = {node: summarize_versions(log) for node, log in enumerate(logs)}
+    return find_replicas_behind(states, lambda _: (0, 1), due_us=10 * S)
+
+
+def event(seconds, value, order, kind="apply", replaces=()):
+    return Version(seconds * S, 0, "x", value, (order,), kind, replaces)
+
+
+FIRST = applied(S, 0, 1, 1)
+SECOND = event(2, 2, 2, replaces=(1,))
+DELETE = event(3, None, 3, replaces=(1,))
+EMPTY_RESTART = Version(4 * S, 0, "", None, (0,))
+ADD_1, ADD_2 = event(1, 1, 1, "merge"), event(2, 2, 2, "merge")
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "expected"),
+    [
+        ([FIRST, SECOND], [FIRST], {1}),
+        ([FIRST, SECOND], [event(9, 2, 2), event(9, 1, 1, "late")], set()),
+        ([FIRST, event(11, 2, 2, replaces=(1,))], [FIRST], set()),  # The write is not due yet.
+        ([FIRST, DELETE], [FIRST], {1}),
+        ([FIRST, DELETE, event(5, None, 3, "purge")], [FIRST, DELETE], set()),
+        ([FIRST, DELETE, event(4, 4, 4, replaces=(None,))], [event(4, 4, 4)], set()),
+        ([FIRST, event(2, 2, 2)], [event(2, 2, 2)], {1}),  # One replica lacks a sibling.
+        ([FIRST, event(2, 2, 2)], [event(2, 2, 2), FIRST], set()),
+        ([FIRST], [FIRST, EMPTY_RESTART], {1}),
+        ([ADD_1, ADD_2, event(11, 3, 3, "merge")], [ADD_2], {1}),
+        ([ADD_1, ADD_2, event(3, None, 3, "merge", (1,))], [ADD_2], set()),
+    ],
+)
+def test_a_replica_is_behind_if_it_lacks_a_write_that_is_due(one, other, expected):
+    assert behind(one, other) == expected
+
+
+DYNAMO = {
+    "policy": "dynamo",
+    "settings": {"sloppy_quorum": False, "r": 1, "w": 1, "anti_entropy_interval": "0s"},
+}
+VARIANTS = {
+    "overwrites": {},
+    "deletes": {"workload": {"total_rate": 6, "keys": 40, "delete_share": 0.3}},
+    "siblings": DYNAMO,
+    "decommission": {"nodes": 5, "faults": [CUT, {"kind": "remove", "nodes": [1], "at": "30s"}]},
+    "bootstrap": {
+        "nodes": 5,
+        "faults": [CUT | {"shape": "1|0,2,3,4"}, {"kind": "add", "nodes": [4], "at": "30s"}],
+    },
+}
+
+
+@pytest.mark.repeats
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_a_trial_ends_soon_after_its_replicas_have_converged(variant, seed):
+    scenario = WITHOUT_HINTS | VARIANTS[variant]
+    if "faults" in VARIANTS[variant]:  # These keys outlast the change of membership.
+        scenario["workload"] = {"total_rate": 6, "keys": 120}
+    record = capray.simulate(scenario, seed)
+    row = capray.measure(record)
+    assert not record.unsettled
+    assert row["convergence"] > 20 * S
+    healed_us = max(fault.until for fault in record.faults)
+    assert record.end - healed_us - row["convergence"] < 20 * S
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"duration": "50s"},
+        {"workload": {"total_rate": 6, "keys": 40, "read_share": 1}},
+        {"workload": {"total_rate": 6, "keys": 1}},
+    ],
+)
+def test_a_trial_is_not_extended_without_need_or_permission(change):
+    record = capray.simulate(WITHOUT_HINTS | change, 0)
+    assert record.extension_us == 0
+    assert not record.unsettled
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("shape", ["isolate", "bridge"])
+def test_replicas_that_a_lasting_partition_separates_are_not_awaited(shape):
+    record = capray.simulate(WITHOUT_HINTS | {"faults": [{"shape": shape, "at": "2s"}]}, 0)
+    assert record.extension_us <= 20 * S
+    assert not record.unsettled
+
+
+@pytest.mark.extended
+def test_gossip_that_always_lags_does_not_keep_a_trial_running():
+    slow = {"policy": "crdt", "nodes": 9, "settings": {"gossip_interval": "5s"}}
+    record = capray.simulate(WITHOUT_HINTS | slow | {"faults": [CUT | {"at": "20s"}]}, 0)
+    assert record.extension_us <= 30 * S
+    assert capray.measure(record)["convergence"] is not None
+
+
+@pytest.mark.extended
+def test_a_trial_that_reaches_its_limit_says_that_the_replicas_disagreed():
+    record = capray.simulate(WITHOUT_HINTS | {"workload": {"total_rate": 1, "keys": 1000}}, 0)
+    row = capray.measure(record)
+    assert "still disagreed with another replica" in row["unsettled"]
+    assert row["convergence_censored"]
+
+
+def test_a_cluster_that_never_served_a_request_is_not_extended():
+    scenario = {
+        "policy": "mysql",
+        "nodes": 12,
+        "zones": 3,
+        "settings": {"max_connections": 4},
+        "workload": {"total_rate": 1},
+        "faults": [{"shape": "leader-zone", "at": "10s", "for": "5s"}],
+    }
+    record = capray.simulate(scenario, 0)
+    assert all(op.type != "ok" for op in record.history)
+    assert record.extension_us == 0
