@@ -124,6 +124,11 @@ def _may_have_only_separated_clients(scenario: ScenarioFacts) -> bool:
     return not (None in steady or has_both_sides)
 
 
+def _can_restart_nodes(scenario: ScenarioFacts) -> bool:
+    kinds = (kind_named(fault.kind) for fault in scenario.faults)
+    return any(kind.is_node_down or kind.is_procedure for kind in kinds)
+
+
 def _removes_elements(scenario: ScenarioFacts) -> bool:
     can_remove = scenario.policy_class.deletes(scenario.policy_settings) in REMOVALS
     return bool(can_remove and scenario.workload.delete_share) or _requests_any(scenario, REMOVALS)
@@ -350,10 +355,36 @@ CORRECTIONS = (
         "A cluster has not settled while the reads of a named client still fail.",
         has_readers_under_faults,
     ),
+    Correction(
+        10,
+        ("convergence", "lost_writes_provable"),
+        "The time to converge now runs from the last heal until no replica is behind again, and "
+        "includes later and unacknowledged writes.",
+        lambda scenario: bool(scenario.faults),
+    ),
+    Correction(
+        10,
+        ("first_write", "recovery_first", "recovery_last"),
+        "The recovery from a flapping partition now counts from its last heal.",
+        lambda scenario: any(fault.cycle_us for fault in scenario.faults),
+    ),
+    Correction(
+        10,
+        ("discarded_writes",),
+        "The number of overwritten writes no longer depends on the order in which replicas receive "
+        "the writes, nor on the length of the observation.",
+        lambda scenario: bool(scenario.faults) or not scenario.policy_class.has_leader,
+    ),
+    Correction(
+        10,
+        ("gap", "outage_unresolved", "outage_lower_bound"),
+        "A restarted node that does not accept connections yet is no longer an outage of a shard.",
+        _can_restart_nodes,
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 # For a revision, the latest `since` date of the metrics that all its results could have.
-NEWEST_METRICS = {3: "2026-12-29", 5: "2026-12-31", 6: "2026-12-31"}
+NEWEST_METRICS = {3: "2026-12-29", 5: "2026-12-31", 6: "2026-12-31", 10: "2027-01-04"}
 
 
 def is_known_at_revision(column: str, revision: int) -> bool:

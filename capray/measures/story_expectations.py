@@ -301,7 +301,7 @@ def _all_answer(parts: re.Match[str], seen: MeasuredRecord, at_us: int | None) -
     answered = {op.node for op in last_reads if op.type == "ok" or "reset" in (op.error or "")}
     if silent := [seen.names[node] for node in sorted(live - answered)]:
         return False, f"{', '.join(silent)} did not answer"
-    running = FaultTimeline(record.faults, record.nodes).up_at(record.end)
+    running = FaultTimeline.of(record).up_at(record.end)
     if unread := [seen.names[node] for node in sorted(running - {op.node for op in last_reads})]:
         return False, Unknown(f"no request was sent to {', '.join(unread)} at the end")
     return bool(live), "every node answered" if live else "every node is down"

@@ -322,6 +322,8 @@ class Record(msgspec.Struct, kw_only=True):
             left. They also include the replicas that a failed membership change would have created.
         ttl_tolerance_us: How much too early and how much too late a healthy cluster may expire the
             values of this trial.
+        last_write_wins: Whether the newer of two concurrent writes replaces the other, or None if
+            the policy does not declare that.
 
     >>> trial = {"policy": "abd", "nodes": 3, "duration": "2s"}
     >>> record = simulate(trial, seed=1)
@@ -352,6 +354,7 @@ class Record(msgspec.Struct, kw_only=True):
     local_datacenters: dict[str, tuple[tuple[int, ...], ...]] = {}
     other_placements: list[dict[str, tuple[int, ...]]] = []
     ttl_tolerance_us: tuple[int, int] = (0, 0)
+    last_write_wins: bool | None = None
 
     @property
     def scheduled_faults(self) -> list[FaultWindow]:

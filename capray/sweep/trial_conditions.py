@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capray.common.plain_data import Row
-from capray.measures.consistency.divergence import observed_after_heal_us
+from capray.measures.consistency.convergence import observed_after_heal_us
 from capray.policies.profiles import registered_profile
 from capray.record.record import Record
 from capray.replica.profile import SweepNote

@@ -154,7 +154,7 @@ def _keeps_acknowledged(ended: FinishedTrial) -> str:
     record = ended.record
     if ended.trial.scenario.transactions:
         return _after_success("txn", lock_and_transaction_checks.check_lost_transactions)(ended)
-    calendar = FaultTimeline(record.faults, record.nodes)
+    calendar = FaultTimeline.of(record)
     return _lost(TrialData(record.history, calendar, record=record), "acknowledged")
 
 

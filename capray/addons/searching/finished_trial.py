@@ -65,7 +65,7 @@ class FinishedTrial:
         # If replicas merge values, a read does not prove that a particular write took effect.
         one_value = record.versions and not has_merge_versions(record)
         history = confirm_observed_writes(record.history) if one_value else record.history
-        calendar = FaultTimeline(record.faults, record.nodes)
+        calendar = FaultTimeline.of(record)
         return TrialData(history, calendar, record=replace(record, history=history))
 
     @cached_property

@@ -51,7 +51,7 @@ class BadOutcome(NamedTuple):
 
 
 def _observed(record: Record) -> TrialData:
-    return TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
+    return TrialData(record.history, FaultTimeline.of(record), record=record)
 
 
 def _count_lost_writes(record: Record) -> int:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from functools import cached_property
 
 from capray.measures.checkers.verdict import NEVER_US
-from capray.measures.consistency.divergence import convergence_columns
+from capray.measures.consistency.convergence import convergence_columns
 from capray.measures.consistency.lost_writes import can_hide_losses
 from capray.measures.inputs.final_reads import SETTLED_US
 from capray.measures.inputs.surviving_writes import surviving_writes

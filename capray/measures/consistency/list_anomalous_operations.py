@@ -48,7 +48,7 @@ def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, Wr
     `TrialData` that was already built for the record.
     """
     if seen is None:
-        seen = TrialData(record.history, FaultTimeline(record.faults, record.nodes), record=record)
+        seen = TrialData(record.history, FaultTimeline.of(record), record=record)
     wrong = dict.fromkeys(seen.lost, WrongAnswer(LOST))
     if not ("txn" in seen.history.functions and any(map(is_transaction_attempt, seen.history))):
         wrong = {i: WrongAnswer(OLD, age) for i, age in stale_read_ages(seen).items()} | wrong

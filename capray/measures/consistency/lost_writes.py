@@ -43,9 +43,10 @@ never_visible_writes: The number of acknowledged writes that were stored but cou
     because they were ordered before an existing value, for example by a slow clock. It is null if
     replica versions are unknown.
 discarded_writes: The number of acknowledged writes that last-write-wins discarded. Such a write
-    never became visible, or it was replaced only by writes that had not seen it, for example from
-    the other side of a partition. Normal overwrites and `lost_writes` do not count. It is null if
-    replica versions are unknown, and for real databases.
+    never became visible, or it loses to an acknowledged write that had not seen it, for example from
+    the other side of a partition. It counts even before the two writes have met on a replica. Normal
+    overwrites and `lost_writes` do not count. It is null if replica versions are unknown, and for
+    real databases.
 conflicts: The number of pairs of acknowledged writes to one key that did not see each other. A pair
     counts if the database kept at least one of its writes. It is null if replica versions are
     unknown, and for real databases. [DeCandia et al. 2007]
@@ -56,12 +57,13 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import chain, combinations_with_replacement, pairwise
+from itertools import combinations_with_replacement, pairwise
 
 import numpy as np
 
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
+from capray.measures.consistency.divergence import GRACE_US
 from capray.measures.consistency.loss_periods import does_loss_reach_start, lost_write_time_us
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.history_columns import Flags, Times
@@ -232,6 +234,8 @@ def _acknowledged(seen: TrialData) -> Row:
     at = np.array([version.at for version in versions], np.int64)
     lost = len(seen.undone_deletes.lost)
     hidden = discarded = conflicts = 0
+    declared = seen.record.last_write_wins
+    keeps_siblings = any(it.siblings for it in keys.values()) if declared is None else not declared
     outranked: dict[str | None, set[int | None]] = defaultdict(set)
     for delete in map(seen.history.__getitem__, seen.undone_deletes.outranked):
         outranked[delete.key].add(keys[delete.key or ""].tombstone_of(delete))
@@ -242,7 +246,11 @@ def _acknowledged(seen: TrialData) -> Row:
         invisible = stored - holdings.visible
         pairs = count_conflicts(holdings, kept, at)
         hidden += len(invisible)
-        unseen = replaced_unseen(holdings, stored, at) if pairs else set()
+        unseen: set[int] = set()
+        if pairs and not (keeps_siblings or holdings.merges):
+            unseen = stored & find_losing_writes(holdings, kept, at)
+        if declared is None:  # Only a replacement shows that such a policy discards a write.
+            unseen.difference_update(*[replica.newest for replica in holdings.on.values()])
         discarded += len(invisible | unseen | outranked[key])
         conflicts += pairs
     row |= {"lost_writes": lost, "never_visible_writes": hidden}
@@ -253,33 +261,40 @@ def _acknowledged(seen: TrialData) -> Row:
 
 
 def _overwritten_deletes(holdings: KeyVersions) -> set[int]:
-    """Return the acknowledged tombstones that lost to a value, and not to a delete or a purge."""
+    """Return the acknowledged tombstones that are followed by a value, and not by another delete."""
     if not holdings.deletes:
         return set()
     in_order = sorted(range(len(holdings.rank)), key=holdings.rank.__getitem__)
     before_value = {older for older, newer in pairwise(in_order) if newer not in holdings.deletes}
-    replaced = (older for it in holdings.on.values() for older in it.replaced.values())
-    never_replaced = holdings.visible.difference(*replaced)
-    tombstones = holdings.deletes & before_value - never_replaced
-    return {it for it in tombstones if holdings.acked[it] is not None}
+    return {it for it in holdings.deletes & before_value if holdings.acked[it] is not None}
 
 
-def replaced_unseen(holdings: KeyVersions, writes: set[int], at: Times) -> set[int]:
-    """Return those of a key's `writes` that were replaced only by writes that had not seen them.
+def find_losing_writes(holdings: KeyVersions, kept: set[int], at: Times) -> set[int]:
+    """Return a key's acknowledged and `kept` writes that lose to a write that had not seen them.
 
-    A write has seen what it replaced on its first replica, or on any replica before it was
-    acknowledged. `at` holds the time at which each version of the record was applied.
+    Each write continues the newest earlier write that it met on a replica. Only the replicas that it
+    reached at once count, which means within `GRACE_US` of its acknowledgement or first arrival. A
+    write that none continues loses, unless it is the newest or was overtaken by the next write
+    before its own acknowledgement, as in a quorum. It therefore does not matter when or in which
+    order the other replicas learn of the writes. `at` has the time of each version.
     """
-    if holdings.merges:
-        return set()
-    replicas = list(holdings.on.values())
-    when = np.append(at, NEVER_US)[np.minimum(holdings.turns, len(at))]
-    acked = np.array([-1 if ack_us is None else ack_us for ack_us in holdings.acked], np.int64)
-    in_time = [divmod(it, len(replicas)) for it in np.flatnonzero(when <= acked[:, None]).tolist()]
-    unseen = writes.difference(*[replica.newest for replica in replicas])
-    for write, column in chain(holdings.origins, in_time):
-        unseen.difference_update(replicas[column].replaced.get(write, ()))
-    return unseen
+    turns, seen = holdings.turns, _with_what_they_replaced(holdings)
+    when = np.append(at, NEVER_US)[np.minimum(turns, len(at))]
+    acked = {write: ack_us for write in kept if (ack_us := holdings.acked[write]) is not None}
+    ordered = sorted(acked, key=holdings.rank.__getitem__)
+    losing = {
+        write
+        for write, newer in pairwise(ordered)
+        if not ((seen[newer] < turns[write]) & (when[write] <= acked[write])).any()
+    }
+    for place, write in enumerate(ordered):
+        reached = when[write] <= max(acked[write], when[write].min()) + GRACE_US
+        arrivals = np.where(reached, turns[write], -1)
+        for earlier in reversed(range(place)):
+            if (seen[ordered[earlier]] < arrivals).any():
+                losing.discard(ordered[earlier])
+                break
+    return losing
 
 
 def lost_by_side(seen: TrialData, lost: Sequence[int] | None) -> Row:

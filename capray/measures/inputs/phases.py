@@ -26,7 +26,7 @@ from typing import NamedTuple
 
 from capray.measures.checkers.verdict import NEVER_US
 from capray.record.operation_kinds import CONDITIONAL, READS
-from capray.record.record import FaultWindow, Operation
+from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.fault_kinds import KindsWith
 
 CRASHES, FAILED_KINDS = KindsWith("restarts_from_disk"), KindsWith("is_node_down")
@@ -182,11 +182,14 @@ class FaultTimeline:
     """A trial's fault windows, divided into time segments with constant phases and sides.
 
     `edges` holds the sorted boundaries of the faults, and `cells` the segments before, between and
-    after those boundaries.
+    after those boundaries. `whole` has the healed phases of flapping partitions (see `Record`).
     """
 
-    def __init__(self, faults: Sequence[FaultWindow], nodes: int) -> None:
+    def __init__(
+        self, faults: Sequence[FaultWindow], nodes: int, whole: Iterable[tuple[int, int, int]] = ()
+    ) -> None:
         self.faults = list(faults)
+        self.whole = list(whole)
         self.nodes = nodes
         self.cuts = sorted((f for f in faults if f.groups), key=lambda f: f.at)
         edges = {f.at for f in faults} | {f.until for f in faults if f.until is not None}
@@ -196,6 +199,11 @@ class FaultTimeline:
         self.cells = [self._cell(at, active) for at, active in zip([-1, *self.edges], inside)]
         down = fault_spans_by_node(self.faults, FAILED_KINDS)
         self.down = {node: with_latest_ends(spans) for node, spans in down.items()}
+
+    @classmethod
+    def of(cls, record: Record) -> FaultTimeline:
+        """Return the timeline of a trial's record."""
+        return cls(record.faults, record.nodes, record.whole)
 
     def _cell(self, at: int, inside: tuple[int, ...]) -> PhaseSegment:
         """Build the segment that starts at `at`, where the faults with indices `inside` are
@@ -221,14 +229,24 @@ class FaultTimeline:
         return min((f.at for f in self.faults), default=None)
 
     @property
-    def heals(self) -> int | None:
+    def ends(self) -> int | None:
         """The end time of the last fault, or None if there are no faults or a fault never ended."""
-        ends = [f.until for f in self.faults]
-        return (
-            max((end for end in ends if end is not None), default=None)
-            if None not in ends
-            else None
-        )
+        latest = max((until for _, until in map(span_of, self.faults)), default=NEVER_US)
+        return None if latest == NEVER_US else latest
+
+    @property
+    def heals(self) -> int | None:
+        """The time from which no fault has any effect, or None if `ends` is None.
+
+        It is earlier than `ends` if a flapping partition ends in one of its healed phases.
+        """
+        if self.ends is None:
+            return None
+        ends = [until for _, until in map(span_of, self.faults)]
+        for index, since, until in self.whole:
+            if until >= ends[index]:
+                ends[index] = min(since, ends[index])
+        return max(ends)
 
     def failed(self, node: int | None, since: int, until: int) -> bool:
         """Return whether `node` was crashed, paused or wiped at any time in [since, until]."""

@@ -88,9 +88,9 @@ def _group(
     keys: Mapping[str, KeyVersions],
     calendar: FaultTimeline,
 ) -> Row:
-    begins, heals = calendar.begins, calendar.heals
+    begins, ends = calendar.begins, calendar.ends
     requests = [operation for client in clients for operation in client]
-    during = [op for op in requests if (begins or 0) <= op.invoke < (heals or NEVER_US)]
+    during = [op for op in requests if (begins or 0) <= op.invoke < (ends or NEVER_US)]
     broken = [_count_session_violations(client, keys) for client in clients]
     row: Row = {
         metric_column_name("client_availability", "during", group): share(
@@ -108,9 +108,11 @@ def _group(
             gap for gap in gaps if gap is not None
         )
         # An outage that never ended is the longest, so the flag says whether the median is one.
-        ends = [_ends_in_outage(own, kind) for own, gap in zip(clients, gaps) if gap is not None]
+        unfinished = [
+            _ends_in_outage(own, kind) for own, gap in zip(clients, gaps) if gap is not None
+        ]
         row[metric_column_name("client_gap", side=group, kind=kind) + "_censored"] = (
-            bool(_median(ends)) if ends else None
+            bool(_median(unfinished)) if unfinished else None
         )
     return row
 

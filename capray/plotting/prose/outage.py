@@ -53,7 +53,7 @@ def describe_outage(
     for this kind of request, and `finder` is that of the trial's summary. `slower_node` is the
     outage of the slowest node, if that was clearly longer than the side's."""
     if finder is None:
-        calendar = FaultTimeline(record.faults, record.nodes)
+        calendar = FaultTimeline.of(record)
         finder = OutageFinder(TrialData(record.history, calendar, record=record))
     seen, main = finder.seen, finder.write_outage if kind == "write" else finder.longest(kind)
     assert main is not None, "the metric has a value only if the side received requests"

@@ -268,7 +268,7 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
         delay = f"{format_duration(delay_us)} after" if delay_us >= 50 else "as soon as"
         yield "Convergence", f"{delay} {event}"
     elif trial.wrong and record.faults:
-        has_healed = FaultTimeline(record.faults, record.nodes).heals is not None
+        has_healed = FaultTimeline.of(record).heals is not None
         reason = "capray cannot compare these replicas" if has_healed else "a fault never ended"
         yield "Convergence", f"unknown, because {reason}"
 

@@ -93,6 +93,10 @@ class Abd(Replica):
     def needs(cls, nodes: int, settings: AbdSettings) -> tuple[int | str, int | str]:
         return majority(nodes), majority(nodes)
 
+    @classmethod
+    def last_write_wins(cls, settings: AbdSettings) -> bool:
+        return True
+
     def peek(self, key: str) -> Any:
         return self.data.get(key, (None, None))[1]
 

@@ -84,6 +84,10 @@ class Crdt(Replica):
         return LATTICES[settings.type].counts or super().merges_writes(settings)
 
     @classmethod
+    def last_write_wins(cls, settings: CrdtSettings) -> bool:
+        return settings.type == "lww-register"
+
+    @classmethod
     def deletes(cls, settings: CrdtSettings) -> str:
         return {"or-set": "remove", "pn-counter": "subtract"}.get(settings.type, "")
 

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from capray.measures.consistency import divergence
+from capray.measures.consistency import convergence, divergence
 from capray.measures.measure import measure
 from capray.simulation.trial import simulate
 
@@ -33,5 +33,5 @@ def test_shortcuts_do_not_change_the_metrics(seed, monkeypatch):
     row = measure(record)
     assert row["divergence_area"] is not None
     monkeypatch.setattr(divergence, "MOST_PAIRWISE_REPLICAS", 12)
-    monkeypatch.setattr(divergence, "_nodes_with_the_last_write", lambda *_: set())
+    monkeypatch.setattr(convergence, "MOST_PAIRWISE_REPLICAS", 12)
     assert measure(record) == row

@@ -47,8 +47,8 @@ def test_a_history_without_versions_needs_a_read_long_after_the_fault(read_at, e
     assert row["lost_writes_provable"] == expected
 
 
-@pytest.mark.parametrize(("duration", "is_violated"), [("16s", False), ("60s", True)])
-def test_a_write_that_is_yet_to_be_discarded_leaves_the_limit_unconfirmed(duration, is_violated):
+@pytest.mark.parametrize(("duration", "has_converged"), [("16s", False), ("60s", True)])
+def test_a_write_that_is_yet_to_be_discarded_already_violates_the_limit(duration, has_converged):
     requests = [
         {"at": at, "node": node, "f": "write", "key": "k0", "value": node + 1}
         for node, at in enumerate(("7s", "9s"))
@@ -56,9 +56,9 @@ def test_a_write_that_is_yet_to_be_discarded_leaves_the_limit_unconfirmed(durati
     faults = [{"shape": "0|1,2", "at": "5s", "for": "10s"}]
     scenario = {"policy": "cassandra", "nodes": 3, "workload": {"rate": 0}, "duration": duration}
     row = measure(simulate(scenario | {"faults": faults, "requests": requests}))
-    limit = parse_constraint("discarded_writes=0")
-    assert limit.is_violated_by(row) is is_violated
-    assert ("replicas still differed" in limit.why_unknown(row)) is not is_violated
+    assert parse_constraint("discarded_writes=0").is_violated_by(row)
+    limit = parse_constraint("discarded_writes<=1")
+    assert ("replicas still differed" in limit.why_unknown(row)) is not has_converged
     reads = {"operations_read": 1, "availability_read": 1.0, "stale_reads_ordered": 0}
     assert not parse_constraint("stale_reads_ordered=0").why_unknown(row | reads)
 

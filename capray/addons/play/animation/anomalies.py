@@ -101,7 +101,7 @@ def find_trial_anomalies(record: Record) -> TrialAnomalies:
     wrote, such as a total or a value that has expired.
     """
     record = record_without_lasting_ttls(record)
-    timeline = FaultTimeline(record.faults, record.nodes)
+    timeline = FaultTimeline.of(record)
     sides = [
         _partition_side(
             timeline, intended_start_us(operation), _client_side_node(record, operation)

@@ -1,0 +1,266 @@
+"""The time that the replicas need to converge after the faults have ended.
+
+One rule decides it: the replicas have converged from the moment after which none is behind again.
+Writes that arrive after the heal count too, because a fault that stops all writes leaves nothing to
+catch up with, although the replicas may need a minute to reconnect.
+
+convergence: The time from the last heal until no live replica is behind again, in microseconds. A
+    replica is behind while it shows a lost write, or lacks a surviving write that is older than the
+    heal or than 2 s. If the replicas lagged before the first fault, three times that lag is allowed
+    instead of 2 s. In a database without leaders, only the time before the final reads counts,
+    because those reads can trigger read repair. It is null if replica versions are unknown, a fault
+    never ends, or the replicas did not converge in time.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Mapping
+from itertools import accumulate
+from operator import or_
+
+from capray.common.plain_data import Row
+from capray.measures.checkers.verdict import NEVER_US
+from capray.measures.consistency.divergence import (
+    MOST_PAIRWISE_REPLICAS,
+    covered_writes_over_time,
+    superseded_write_masks,
+)
+from capray.measures.definition import Definition, definitions_from_docstring
+from capray.measures.inputs.phases import FaultTimeline
+from capray.measures.inputs.replica_version_intervals import KeyVersions
+from capray.measures.inputs.trial_data import TrialData
+from capray.record.record import Record
+
+DEFINITIONS = definitions_from_docstring(
+    __doc__,
+    Definition("convergence", "V", worse="higher", how="us", line="convergence after healing"),
+)
+# A replica that lacks a write for this long is behind, even if the write came after the heal. The
+# value allows for three retransmissions of TCP, or five rounds of the CRDTs' gossip.
+STALLED_US = 2_000_000
+# The few seconds before a fault show only a part of the lags that a whole trial has, so a cluster
+# that always lags is allowed a multiple of the longest.
+LAG_MARGIN = 3
+
+
+def measure(seen: TrialData) -> Row:
+    """Return the convergence columns of a trial."""
+    final_reads_us = _first_repairing_read_us(seen.record)
+    return convergence_columns(seen.keys, seen.calendar, seen.record.end, seen.kept, final_reads_us)
+
+
+def _first_repairing_read_us(record: Record) -> int:
+    """Return the start of the final reads if they can repair replicas, and otherwise `NEVER_US`."""
+    # Followers copy their leader whether or not anybody reads, so their catching up always counts.
+    if record.roles:
+        return NEVER_US
+    return min([op.invoke for op in record.history if op.final], default=NEVER_US)
+
+
+def observed_after_heal_us(record: Record) -> int | None:
+    """Return for how long after the last fault a trial could observe the replicas converge.
+
+    The result is None if the trial has no fault, or if a fault outlasts the trial.
+    """
+    heal = FaultTimeline.of(record).heals
+    if heal is None or heal > record.end:
+        return None
+    return max(0, min(record.end, _first_repairing_read_us(record)) - heal)
+
+
+def convergence_columns(
+    keys: dict[str, KeyVersions] | None,
+    calendar: FaultTimeline,
+    end: int,
+    kept: Mapping[str, set[int]] | None = None,
+    final_reads_us: int = NEVER_US,
+) -> Row:
+    """Return the columns `convergence_us` and `convergence_censored`.
+
+    If the replicas had not converged when the trial ended, or when the final reads began at
+    `final_reads_us`, the time is None and the flag is true. Both are None if replica versions are
+    unknown, there is no fault, or a fault outlasts the trial.
+    `kept` gives the surviving writes of each key. By default, these are the writes that any live
+    replica keeps.
+    """
+    heal = calendar.heals
+    row: Row = {"convergence_us": None, "convergence_censored": None}
+    if keys is None or heal is None or heal > end:
+        return row
+    live = calendar.up_at(end)
+    if kept is None:
+        kept = {key: holdings.kept(live) for key, holdings in keys.items()}
+    until, allowed_us = min(end, final_reads_us), _allowed_lag_us(keys, calendar.begins or 0)
+    times = []
+    for key, holdings in keys.items():
+        replicas = [node for node in holdings.replicas if node in live]
+        times.append(converged_at(holdings, kept[key], replicas, heal, until, allowed_us))
+    known = [at for at in times if at is not None and (at == heal or at < final_reads_us)]
+    censored = len(known) < len(times)
+    return {
+        "convergence_us": None if censored or not times else max(known) - heal,
+        "convergence_censored": censored,
+    }
+
+
+def _allowed_lag_us(keys: Mapping[str, KeyVersions], first_fault_us: int) -> int:
+    """Return how long a replica may lack a write. A cluster that always lags gets more time."""
+    longest_us = 0
+    for holdings in keys.values():
+        arrivals: dict[int, list[int]] = {}
+        for held in holdings.held.values():
+            for write, at, _ in held:
+                if at < first_fault_us:
+                    arrivals.setdefault(write, []).append(at)
+        longest_us = max([longest_us, *(max(times) - min(times) for times in arrivals.values())])
+    return max(STALLED_US, LAG_MARGIN * longest_us)
+
+
+def converged_at(
+    found: KeyVersions,
+    kept: set[int],
+    live: list[int],
+    heal: int,
+    until: int = 0,
+    allowed_lag_us: int = STALLED_US,
+) -> int | None:
+    """Return the time from which none of the `live` replicas of a key is behind again.
+
+    The result is `heal` if the replicas had already converged, and None if they had not converged by
+    the end of the trial. A write from after `heal` counts only if it is overdue by the time `until`.
+    """
+    lost = {write for write, acked in enumerate(found.acked) if acked is not None} - kept
+    since = max([heal, *(_shows_lost_write_until(found, node, lost) for node in live if lost)])
+    if since == NEVER_US:
+        return None
+    dates = {
+        it: at for it, at in _date_writes(found).items() if it in kept and it not in found.removed
+    }
+    due = {write for write, at in dates.items() if at <= heal}
+    limits = {
+        it: at + allowed_lag_us for it, at in dates.items() if heal < at <= until - allowed_lag_us
+    }
+    due |= _find_overdue_writes(found, live, limits)
+    if not due:
+        return since
+    if found.siblings or found.merges:
+        cover = superseded_write_masks(found)
+        wanted = sum(1 << write for write in due)
+        steps = [
+            [
+                (at, wanted & ~bits == 0)
+                for at, bits in covered_writes_over_time(found.held.get(node, []), cover)
+            ]
+            for node in live
+        ]
+    else:
+        target = max([found.rank[write] for write in due])
+        if len(live) == len(found.replicas) > MOST_PAIRWISE_REPLICAS and found.since is not None:
+            # No replica has dropped a write, so the first sufficient write of each one counts.
+            enough = [it for it, rank in enumerate(found.rank) if rank >= target and it not in lost]
+            reached = int(found.since[enough].min(axis=0).max())
+            return None if reached == NEVER_US else max(since, reached)
+        steps = [_reached(found, node, target, lost) for node in live]
+    return _settled(steps, since)
+
+
+def _date_writes(holdings: KeyVersions) -> dict[int, int]:
+    """Return when each write was acknowledged, or else when a replica first stored it."""
+    dates = {write: at for write, at in enumerate(holdings.acked) if at is not None}
+    if len(dates) < len(holdings.acked):
+        for held in holdings.held.values():
+            for write, at, _ in held:
+                if holdings.acked[write] is None:
+                    dates[write] = min(at, dates.get(write, at))
+    return dates
+
+
+def _find_overdue_writes(
+    holdings: KeyVersions, live: list[int], limits: Mapping[int, int]
+) -> set[int]:
+    """Return the writes that some `live` replica had neither stored nor superseded by their limit."""
+    overdue: set[int] = set()
+    cover: list[int] = []
+    for node in live if limits else ():
+        since = holdings.on[node].since if node in holdings.on else {}
+        late = [write for write, limit in limits.items() if since.get(write, NEVER_US) > limit]
+        if not late:
+            continue
+        # The replica may have had a later write in time, or have dropped the write since.
+        cover = cover or _cover_masks(holdings)
+        changes = [(-1, 0), *covered_writes_over_time(holdings.held.get(node, []), cover)]
+        for write in late:
+            _, bits = changes[bisect_right(changes, limits[write], key=lambda it: it[0]) - 1]
+            if not bits >> write & 1:
+                overdue.add(write)
+    return overdue
+
+
+def _cover_masks(holdings: KeyVersions) -> list[int]:
+    """Return, for each write, a bit mask of the write and all writes that it makes needless."""
+    if holdings.siblings or holdings.merges:
+        return superseded_write_masks(holdings)
+    order = sorted(range(len(holdings.rank)), key=holdings.rank.__getitem__)
+    masks = dict(zip(order, accumulate((1 << write for write in order), or_)))
+    return [masks[write] for write in range(len(order))]
+
+
+def _shows_lost_write_until(holdings: KeyVersions, node: int, lost: set[int]) -> int:
+    """Return the time from which a replica has discarded or overwritten every lost write.
+
+    The result is `NEVER_US` if a lost write is still its newest version at the end.
+    """
+    replica = holdings.on.get(node)
+    if replica is None or replica.turns.keys().isdisjoint(lost):
+        return 0
+    shown_until, overwritten_at = 0, NEVER_US
+    newest_first = sorted(holdings.held.get(node, ()), key=lambda held: -holdings.rank[held[0]])
+    for write, since, until in newest_first:
+        if write in lost:
+            shown_until = max(shown_until, min(until, overwritten_at))
+        elif until == NEVER_US and not holdings.merges:
+            overwritten_at = min(overwritten_at, since)
+    return shown_until
+
+
+def _reached(
+    holdings: KeyVersions, node: int, target: int, lost: set[int]
+) -> list[tuple[int, bool]]:
+    """Return pairs of a time and whether the replica has reached rank `target` from then on.
+
+    A write that the replica purged together with a tombstone still counts as held.
+    """
+    replica = holdings.on.get(node)
+    if replica is not None and not replica.gone:  # The first such write then counts forever.
+        rank = holdings.rank
+        starts = [
+            at for write, at in replica.since.items() if rank[write] >= target and write not in lost
+        ]
+        return [(min(starts), True)] if starts else []
+    deltas: dict[int, int] = {}
+    purged = holdings.purged.get(node, ())
+    for write, start, end in holdings.held.get(node, ()):
+        if holdings.rank[write] >= target and write not in lost:
+            deltas[start] = deltas.get(start, 0) + 1
+            if end != NEVER_US and write not in purged:
+                deltas[end] = deltas.get(end, 0) - 1
+    out, count = [], 0
+    for at in sorted(deltas):
+        count += deltas[at]
+        out.append((at, count > 0))
+    return out
+
+
+def _settled(steps: list[list[tuple[int, bool]]], heal: int) -> int | None:
+    """Return the earliest time, not before `heal`, from which all conditions stay true.
+
+    Each condition is a list of (time, value) changes. Returns None if a condition ends up false.
+    """
+    latest = heal
+    for line in steps:
+        if not line or not line[-1][1]:
+            return None
+        since = next((i for i in range(len(line) - 1, -1, -1) if not line[i][1]), -1) + 1
+        latest = max(latest, line[since][0])
+    return latest
