@@ -33,9 +33,9 @@ def run_with_stubs(folder, failing_command, *steps):
 @pytest.mark.parametrize(
     ("failing_command", "steps", "status", "last_line"),
     [
-        ("", "lint types tests", 0, "All steps passed"),
-        ("ruff check", "lint types tests", 1, "These steps failed: lint"),
-        ("mypy ", "lint types tests", 1, "These steps failed: types"),
+        ("", "lint types actors", 0, "All steps passed"),
+        ("ruff check", "lint types actors", 1, "These steps failed: lint"),
+        ("mypy ", "lint types actors", 1, "These steps failed: types"),
         ("ruff check", "lint", 1, "These steps failed: lint"),
         ("", "package cluster", 1, "These steps failed: package cluster"),  # Nothing is installed.
         ("", "full 99", 2, "'99' is not accepted"),
