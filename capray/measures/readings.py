@@ -108,11 +108,6 @@ class Reading(NamedTuple):
         return self.position if self.kind is Kind.EXACT and not self.omitted else None
 
     @property
-    def value(self) -> float | None:
-        """The former name of `position`."""
-        return self.position
-
-    @property
     def never_ended(self) -> bool:
         """Whether a trial ended before the event that the metric times."""
         return self.kind is Kind.NEVER_ENDED
@@ -150,7 +145,7 @@ _CAN_GROW = {
 }
 # The counts that rise when replicas without a leader reconcile their different values. With a
 # leader, the values that it does not have count as lost already.
-_RAISED_BY_CONVERGENCE = re.compile(r"discarded_writes|conflicts")
+_RAISED_BY_CONVERGENCE = re.compile(r"discarded_writes|conflicts|stale_reads(_ordered)?_after")
 # These would be larger if the cluster had run for longer, once a loss reaches the trial's start.
 _LIMITED_BY_START = ("lost_writes", "lost_write_time_us", "lost_writes_seen")
 _OUTAGE = re.compile(r"gap_(read|write)_us")

@@ -19,6 +19,7 @@ VALUES = {
     r"discarded_writes": 347,
     r"conflicts": 353,
     r"failed_requests": 373,
+    r"stale_reads(_ordered)?_after": 383,
 }
 SLOWER_NODE_S = 113  # In the states without it, no node is slower than its side.
 SLOWER_NODE = {NODE_OUTAGE: SLOWER_NODE_S * SECOND}
