@@ -143,8 +143,8 @@ _CAN_GROW = {
     "unsettled_loss": re.compile(r"lost_write|never_visible|transfers_lost"),
     "unsettled_outage": re.compile(r"(lasting_|client_)?gap|failed_requests"),
 }
-# The counts that rise when replicas without a leader reconcile their different values. With a
-# leader, the values that it does not have count as lost already.
+# The counts that rise when replicas without a leader reconcile their different values, or until
+# they do. With a leader, the values that it does not have count as lost already.
 _RAISED_BY_CONVERGENCE = re.compile(r"discarded_writes|conflicts|stale_reads(_ordered)?_after")
 # These would be larger if the cluster had run for longer, once a loss reaches the trial's start.
 _LIMITED_BY_START = ("lost_writes", "lost_write_time_us", "lost_writes_seen")

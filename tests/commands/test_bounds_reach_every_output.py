@@ -9,11 +9,17 @@ import os
 import pytest
 from support.doubts.faults import find_faults, states_for
 from support.doubts.outputs import list_outputs, run_output
-from support.doubts.states import DOUBTS, STATES
+from support.doubts.states import DOUBTS, STATES, overwrite
 
 from capray.measures.readings import Doubt, read
 
-QUICK = {"require-loss": DOUBTS}
+QUICK = {
+    **dict.fromkeys(("run", "run-seeds", "require-loss", "require-outage"), DOUBTS),
+    "worse-loss": ("unsettled", "unchecked", "since start"),
+    "worse-outage": ("unsettled", "never ended"),
+    "sweep": ("unsettled", "sparse", "never converged", "no write"),
+    **dict.fromkeys(("choose", "compare", "cap_tradeoff"), ("unsettled", "no write")),
+}
 CASES = dict.fromkeys(list_outputs(), DOUBTS) if os.environ.get("CAPRAY_FULL") else QUICK
 
 
@@ -26,7 +32,29 @@ def test_a_doubt_changes_every_phrase_that_shows_its_value(output):
 
 
 def test_every_doubt_has_a_state():
-    row = {"lost_writes": 0, "gap_write_us": 1_000_000}
-    readings = [read(row | state.flags, column) for state in STATES.values() for column in row]
+    row = {"lost_writes": 0, "gap_write_us": 1, "gap_write_node_us": 1}
+    readings = [read(overwrite(dict(row), state), column) for state in STATES for column in row]
     # A missing verdict replaces the value, so no output can mistake it for one.
     assert {doubt for it in readings for doubt in it.doubts} == set(Doubt) - {Doubt.NO_VERDICT}
+
+
+@pytest.mark.parametrize(
+    "printed, faults",
+    [
+        ({"large": "lost 636", "exact": "lost 317", "unsettled": "lost 317+"}, []),
+        ({"large": "lost 636", "exact": "lost 317", "unsettled": "lost at least 317"}, []),
+        ({"large": "lost 636", "exact": "lost 317", "unsettled": "lost 317"}, ["unsettled"]),
+        (
+            {"large": "lost 636", "clean": "lost no write", "no write": "lost no write"},
+            ["no write"],
+        ),
+        ({"large": "76 s", "no convergence": "n/a", "never converged": ">25 s"}, []),
+        ({"large": "76 s", "no convergence": "n/a", "never converged": "n/a"}, ["never converged"]),
+        ({"large": "76 s", "no convergence": "-", "never converged": "never"}, ["never converged"]),
+        ({"large": "outage 8 s", "exact": "outage 8 s"}, ["not from the row"]),
+        ({"large": "latency 8 ms", "exact": "latency 8 ms"}, []),
+    ],
+)
+def test_an_unmarked_value_is_found(printed, faults):
+    texts = {state: {"terminal": text, "exit code": "exit 0"} for state, text in printed.items()}
+    assert [fault.doubt for fault in find_faults(texts)] == faults

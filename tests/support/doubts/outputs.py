@@ -48,7 +48,7 @@ FEWER_TRIALS = {
     "sensitivity": "--policy redis",
     "loss_probability": "--policy redis",
 }
-NEED_SERVERS = {"differential"}
+NEED_SERVERS = {"differential"}  # Its rows come from real servers, so the test cannot run it.
 
 
 def list_outputs() -> dict[str, str]:
