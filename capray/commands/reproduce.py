@@ -285,7 +285,7 @@ def _find_corrections(
         if columns := changed.get(row["key"]):
             scenario = scenario_of_row(manifest, row) if has_scenarios else None
             applying = find_corrections(
-                revisions_of(manifest), CURRENT_REVISIONS, scenario, columns
+                revisions_of(manifest), CURRENT_REVISIONS, scenario, columns, [row]
             )
             # A corrected metric cannot explain why a trial has another record.
             found += [it for it in applying if it.is_of_model or "record" not in columns]

@@ -31,6 +31,7 @@ class ModelCorrection(NamedTuple):
         rule: A sentence that says what the model does now.
         applies: A function that says whether the correction can change a scenario's trials.
         changes_record: A function that says whether more than the nodes' roles can then change.
+        may_change_row: A function that says whether a trial with this stored row can then change.
     """
 
     revision: int
@@ -38,6 +39,7 @@ class ModelCorrection(NamedTuple):
     rule: str
     applies: Callable[[Scenario], bool] = lambda _: True
     changes_record: Callable[[Scenario], bool] = lambda _: True
+    may_change_row: Callable[[Mapping[str, Any]], bool] = lambda _: True
 
 
 def _can_follow_a_failover(scenario: Scenario) -> bool:
@@ -363,6 +365,7 @@ CORRECTIONS = (
         tuple(POLICIES),
         "A trial in which no request ever succeeded is no longer extended.",
         _can_be_extended,
+        may_change_row=lambda row: not row.get("availability_before"),
     ),
 )
 # This correction changes the scenarios themselves, so only a sweep's specification shows whether it

@@ -41,8 +41,8 @@ def mark_corrected_values(
     points = _inspect_points(manifests, rows, pairs)
     relevant = []
     for line in table:
-        scenario, changed = points[place_of(line)]
-        found = find_corrections(old, new, scenario, [line["measure"], *changed])
+        scenario, changed, trials = points[place_of(line)]
+        found = find_corrections(old, new, scenario, [line["measure"], *changed], trials)
         explaining = [it for it in found if line["measure"] in it.columns]
         line["corrected"] = bool(explaining)
         if line["first"] != line["second"] or is_significant(line):
@@ -56,12 +56,12 @@ def mark_corrected_values(
 
 def _inspect_points(
     manifests: Sequence[Manifest], rows: Sequence[Sequence[Row]], pairs: Mapping[str, str]
-) -> dict[Place, tuple[Scenario | None, list[str]]]:
-    """Return each compared point's older scenario, and the column `record` if its records differ."""
+) -> dict[Place, tuple[Scenario | None, list[str], list[Row]]]:
+    """Return each point's older scenario, the column `record` if its records differ, and its older rows."""
     older = int(revisions_of(manifests[0]) > revisions_of(manifests[1]))
     can_resolve = not _names_user_code(manifests[older])
     groups = [group_by_point(side, []) for side in rows]
-    records = [_group_records(side) for side in rows]
+    by_place = [_group_by_place(side) for side in rows]
     points = {}
     for first, second in match_points(groups[0], groups[1], pairs):
         scenario = None
@@ -69,17 +69,18 @@ def _inspect_points(
             with suppress(InputError):
                 example = groups[older][(first, second)[older]].example
                 scenario = scenario_of_row(manifests[older], dict(example))
-        fewer, more = sorted((records[0][first], records[1][second]), key=len)
+        trials = by_place[0][first], by_place[1][second]
+        fewer, more = sorted(({row.get("record") for row in side} for side in trials), key=len)
         for place in (first, place_of(point_coordinate_columns(first, second))):
-            points[place] = scenario, [] if fewer <= more else ["record"]
+            points[place] = scenario, [] if fewer <= more else ["record"], trials[older]
     return points
 
 
-def _group_records(rows: Sequence[Row]) -> dict[Place, set[object]]:
-    records: dict[Place, set[object]] = {}
+def _group_by_place(rows: Sequence[Row]) -> dict[Place, list[Row]]:
+    groups: dict[Place, list[Row]] = {}
     for row in rows:
-        records.setdefault(place_of(row), set()).add(row.get("record"))
-    return records
+        groups.setdefault(place_of(row), []).append(row)
+    return groups
 
 
 def _names_user_code(manifest: Manifest) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
+from capray.common.plain_data import Row
 from capray.common.vocabulary import metric_names
 from capray.measures.corrections import CORRECTIONS as METRIC_CORRECTIONS
 from capray.measures.corrections import REVISION as LATEST_METRIC_REVISION
@@ -70,16 +71,23 @@ def revisions_of(manifest: Manifest) -> Revisions:
 
 
 def find_corrections(
-    old: Revisions, new: Revisions, scenario: Scenario | None, changed: Collection[str] = ()
+    old: Revisions,
+    new: Revisions,
+    scenario: Scenario | None,
+    changed: Collection[str] = (),
+    rows: Collection[Row] = (),
 ) -> list[TrialCorrection]:
     """Return the corrections after `old` and up to `new` that may apply to a trial of `scenario`.
 
     Each correction lists which of the trial's `changed` columns it can explain. If the scenario is
-    unknown (None), every correction may apply, but that of a model explains nothing.
+    unknown (None), every correction may apply, but that of a model explains nothing. `rows` are the
+    older results of the scenario's trials, if they are at hand, and can rule out further corrections.
     """
     found = []
     for model in MODEL_CORRECTIONS:
         if not old.models < model.revision <= new.models:
+            continue
+        if rows and not any(map(model.may_change_row, rows)):
             continue
         if scenario is None:
             found.append(TrialCorrection(model.rule, True, (), frozenset()))

@@ -34,14 +34,20 @@ def find_pending_corrections(
         return []
     if old.is_real:
         old = old._replace(models=CURRENT_REVISIONS.models)
-    examples = {(it.get("label"), it.get("nodes"), it.get("duration_us")): it for it in rows}
+    by_point: dict[tuple[object, ...], list[Row]] = {}
+    for row in rows:
+        point = row.get("label"), row.get("nodes"), row.get("duration_us")
+        by_point.setdefault(point, []).append(row)
     pending = []
-    for row in examples.values():
+    for trials in by_point.values():
+        row = trials[-1]
         scenario = None
         with suppress(InputError):  # Another person's results may lack their code.
             scenario = scenario_of_row(manifest, row)
         shown = frozenset(columns or row)
-        for correction in find_corrections(old, CURRENT_REVISIONS, scenario, shown | {"record"}):
+        for correction in find_corrections(
+            old, CURRENT_REVISIONS, scenario, shown | {"record"}, trials
+        ):
             if correction.columns & shown or (correction.is_of_model and scenario is None):
                 pending.append(correction)
     return list(dict.fromkeys(pending))

@@ -195,7 +195,7 @@ class Verification:
             return set()
         changes = find_changes_on_resuming(old, new, has_custom_metrics(self.wanted["spec"]))
         found = find_corrections(
-            status.revisions, self.revisions, scenario, [it.column for it in changes]
+            status.revisions, self.revisions, scenario, [it.column for it in changes], [old]
         )
         self.corrections += [it for it in found if it.columns]
         # The new manifest also promises the columns that were added up to its revision.
@@ -208,7 +208,7 @@ class Verification:
     ) -> str:
         """Return a sentence for a refusal if corrections can explain all of capray's own columns."""
         changed = {it.column for it in find_changes_on_resuming(old, new, False)}
-        found = find_corrections(status.revisions, self.revisions, scenario, changed)
+        found = find_corrections(status.revisions, self.revisions, scenario, changed, [old])
         unexplained = changed.difference(*(it.columns for it in found))
         rules = describe_corrections(found)
         if has_failed(new) or not rules or not all(map(is_user_measure_column, unexplained)):

@@ -306,3 +306,12 @@ def test_a_report_names_a_correction_until_the_rows_are_replaced():
     store_old_results(WRONG_METRIC)
     assert "0.9.0 may be outdated by a later correction" in write_report("out").read_text()
     assert "may be outdated" not in write_report(start()).read_text()
+
+
+@pytest.mark.parametrize(("availability", "is_explained"), [(0.0, True), (1.0, False)])
+def test_a_stored_row_can_rule_out_a_correction(monkeypatch, availability, is_explained):
+    monkeypatch.undo()
+    scenario = from_dict({"policy": "mysql", "faults": [{"at": "5s", "for": "5s"}]})
+    rows = [{"availability_before": availability}]
+    found = find_corrections(Revisions(11, 10), Revisions(12, 10), scenario, ["record"], rows)
+    assert bool(found) == is_explained
