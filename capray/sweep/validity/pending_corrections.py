@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from capray.common.plain_data import Row
 from capray.errors import InputError
+from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 from capray.sweep.results import Results
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.trial_replay import scenario_of_row
@@ -34,12 +35,15 @@ def find_pending_corrections(
         return []
     if old.is_real:
         old = old._replace(models=CURRENT_REVISIONS.models)
-    by_point: dict[tuple[object, ...], list[Row]] = {}
+    # A point keeps one example of the rows to which the same corrections can apply.
+    examples: dict[tuple[object, ...], dict[tuple[bool, ...], Row]] = {}
     for row in rows:
         point = row.get("label"), row.get("nodes"), row.get("duration_us")
-        by_point.setdefault(point, []).append(row)
+        kind = tuple(it.may_change_row(row) for it in MODEL_CORRECTIONS)
+        examples.setdefault(point, {})[kind] = row
     pending = []
-    for trials in by_point.values():
+    for by_kind in examples.values():
+        trials = list(by_kind.values())
         row = trials[-1]
         scenario = None
         with suppress(InputError):  # Another person's results may lack their code.
