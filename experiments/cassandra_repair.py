@@ -87,12 +87,17 @@ def build_sweep(small: bool, *, nodes=(NODES,), durations=()) -> capray.Sweep:
     )
 
 
+def count_converged(trials) -> str:
+    """Count the trials with a time to converge, unless none of them could measure that time."""
+    is_measured = capray.format_mean(trials, "convergence") != "n/a"
+    return str(trials["convergence_us"].count()) if is_measured else "an unknown number"
+
+
 def answer(results: capray.Results) -> str:
     """Say how many trials converged with each mechanism, how fast, and for how long they ran."""
-    trials = results.frame("convergence_us")  # The time is null if a trial did not converge.
+    trials = results.frame()
     counts = [
-        f"in {own['convergence_us'].count()} of {len(own)} trial{'s' * (len(own) != 1)} "
-        f"with {label.lower()}"
+        f"in {count_converged(own)} of {len(own)} trial{'s' * (len(own) != 1)} with {label.lower()}"
         for label in MECHANISMS
         if len(own := trials.filter(label=label))
     ]

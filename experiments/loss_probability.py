@@ -130,9 +130,16 @@ def table(results: capray.Results) -> list[list[str]]:
     return rows
 
 
+def lost_a_write(trial: Row) -> bool | None:
+    """Return whether a trial lost a write, or None if it has no count, not even a lower bound."""
+    if has_lost_writes(trial):
+        return True
+    return None if read(trial, "lost_writes").position is None else False
+
+
 def loss_curves(results: capray.Results) -> Curves:
     """Return the fraction of trials that lost a write against the duration of the partition."""
-    rows = [row | {LOST_A_WRITE.column: has_lost_writes(row)} for row in results.ordered()]
+    rows = [row | {LOST_A_WRITE.column: lost_a_write(row)} for row in results.ordered()]
     named = normalize_rows(add_display_names(rows, results.manifest()))
     # capray does not know that our metric shows the losses, so its own caption would list them.
     caption = build_curves(named, results.manifest(), [ALL_LOST_WRITES]).caption

@@ -102,7 +102,8 @@ def test_cassandra_converges_with_repair():
 
 def test_trials_that_did_not_converge_say_for_how_long_they_ran():
     trials = stored("cassandra_repair").filter(label="Hints only").with_columns(convergence_us=None)
-    assert answer("cassandra_repair", trials) == (
+    assert "in an unknown number of 12 trials" in answer("cassandra_repair", trials)
+    assert answer("cassandra_repair", trials.with_columns(convergence_censored=True)) == (
         "Replicas converged in 0 of 12 trials with hints only. "
         "The clients kept reading at QUORUM for 60 s after the heal."
     )

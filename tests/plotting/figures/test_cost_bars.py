@@ -10,6 +10,18 @@ def trial(outage_s, lost=0, **fields):
     return {"gap_write_us": outage_s * 1e6, "lost_writes": lost, **fields}
 
 
+def test_a_bound_is_marked_and_a_zero_without_a_write_is_unknown():
+    rows = [
+        CostRow(
+            "A", "Stop", [trial(9, 4, gap_write_censored=True, unchecked_writes="keys expire")]
+        ),
+        CostRow("A", "Kill", [trial(2, availability_write=0.0, outage_unresolved_write=True)]),
+    ]
+    texts = set(ElementTree.fromstring(draw_cost_bars(rows, "Title", "Caption.")).itertext())
+    assert {">9 s", "4+", "<=2 s", "unknown"} <= texts
+    assert not {"9 s", "4", "2 s"} & texts
+
+
 def test_a_real_trial_is_drawn_at_its_value_and_the_caption_counts_what_is_unknown():
     simulated = [trial(1), trial(2), trial(3, restart_time_censored=True)]
     real = [trial(8, None), trial(4, None, machine_busy=True)]

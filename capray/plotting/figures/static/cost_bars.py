@@ -98,7 +98,8 @@ def draw_cost_bars(
     for panel, most in zip(PANELS, largest):
         figure.path(f"M{panel.left} {figure.y + 4:g}v-4h{panel.length}v4", "faint", 1)
         figure.text(panel.left, "0", 11, "faint", anchor="middle", down=16)
-        figure.text(panel.left + panel.length, panel.show(most), 11, "faint", 400, "middle", 16)
+        end = _label_axis_end(trials, panel, most)
+        figure.text(panel.left + panel.length, end, 11, "faint", 400, "middle", 16)
     figure.y += 22
     for line in wrap(" ".join([caption, *_describe_gaps(rows)]), 132):
         figure.y += 15
@@ -113,6 +114,14 @@ def _values(trials: Sequence[Row], panel: _Panel) -> list[float]:
     readings = (read(trial, panel.column) for trial in trials)
     numbers = (it.waited_us if it.never_ended else it.position for it in readings)
     return [number for number in numbers if number is not None]
+
+
+def _label_axis_end(trials: Sequence[Row], panel: _Panel, most: float) -> str:
+    """Format the largest value of a panel, with its mark if a trial has it only as a bound."""
+    for trial in trials:
+        if _values([trial], panel) == [most]:
+            return word(read(trial, panel.column), panel.show)
+    return panel.show(most)
 
 
 def _shown_reading(row: CostRow, panel: _Panel) -> tuple[str, Reading]:
