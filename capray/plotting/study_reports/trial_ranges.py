@@ -161,6 +161,8 @@ class RangePlot(NamedTuple):
         caption = f"{self.caption} {describe_trials(shown)}"
         if any(answer.left_out for answer in shown):
             caption += " Trials without a value are not drawn, and the report's tables count them."
+        if any(it.never_ended and not it.waited_us for answer in shown for it in answer.readings):
+            caption += " An event that had not happened when its trial ended is not drawn."
         return apply_common_layout(figure, self.title, caption, height)
 
 

@@ -182,6 +182,10 @@ def with_readings(answer: Answer, values: Sequence[Any], scale: float = 1) -> An
         return answer
     readings = tuple(scale_reading(as_reading(value), scale) for value in values)
     answer = msgspec.structs.replace(answer, readings=readings)
+    if any(reading.never_ended for reading in readings):  # The reading's words count those trials.
+        missing = sum(reading.rank is None for reading in readings)
+        left_out = describe_missing_values(len(readings) - missing, missing)
+        answer = msgspec.structs.replace(answer, left_out=left_out)
     return msgspec.structs.replace(answer, low=None, high=None) if answer.bound else answer
 
 

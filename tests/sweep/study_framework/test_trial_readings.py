@@ -70,6 +70,7 @@ def test_a_lower_bound_can_differ_but_never_agrees(accepted, within) -> None:
         ([lost(3, **UNSETTLED), lost(7)], "at least 3 to 7"),
         ([lost(0, availability_write=0.0)], "unknown (1 of 1 trial had no value)"),
         ([outage(9, gap_write_censored=True)], "never ended (at least 9)"),
+        ([read({"failover_write_censored": True}, "failover_write_us")], "never failed over"),
         ([outage(2, outage_unresolved_write=True)], "at most 2"),
         (
             [outage(2), outage(9, gap_write_censored=True)],
