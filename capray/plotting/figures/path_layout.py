@@ -112,6 +112,8 @@ class Scale:
                     for it in point.estimate[:3]
                 )
                 low = max(low, self.ticks[0].position)  # An interval may reach below a log scale.
+                if point.growth_mark(metric):
+                    low = high = centre
                 coverage = format_trial_coverage(point.estimate, trials)
                 text = f"{metric.title}: {format_point(point, metric)}, {coverage}"
                 yield Coordinate(centre, low, high, text, point)
@@ -204,6 +206,12 @@ class PathPlot:
         for line in lines:
             self.paths.append(self._build_path(line, *panels))
         self._taken = [marker.box for path in self.paths for marker in path.markers]
+        self._taken += [
+            box_around(it.pixel[0], it.box.top - 7, 14)  # The arrow of a bound is above its marker.
+            for path in self.paths
+            for it in path.markers
+            if it.growth_mark
+        ]
         self._strokes = [
             box
             for path in self.paths

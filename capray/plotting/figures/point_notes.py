@@ -35,16 +35,17 @@ class PointNote(NamedTuple):
     text: str = ""
     level: int = 1
     anchor: str = "middle"
+    is_cramped: bool = False  # Whether a large text would reach the heading above the panel.
 
     @property
     def is_arrow(self) -> bool:
-        """Whether the note only marks a bound, and is then larger than other notes."""
+        """Whether the note only marks a bound, and is then more prominent than other notes."""
         return self.text in BOUND_ARROWS.values()
 
     @property
     def size(self) -> float:
         """The font size in pixels."""
-        return ARROW_SIZE if self.is_arrow else NOTE_SIZE
+        return ARROW_SIZE if self.is_arrow and not self.is_cramped else NOTE_SIZE
 
     @property
     def down(self) -> float:
@@ -82,7 +83,8 @@ class NotePlacer:
         if text == BOUND_ARROWS[Kind.AT_MOST] and y + BELOW_POINT < self.bottom:
             highest = 0
         for attempt in count(1):
-            note = PointNote(text, attempt if attempt <= highest else highest - attempt, anchor)
+            level = attempt if attempt <= highest else highest - attempt
+            note = PointNote(text, level, anchor, level > 0 and y - self.top < ARROW_SIZE)
             covered = self._texts_at(left, left + width, y + note.down)
             # Each line keeps its mark, because a user can hide the others.
             if note.is_arrow:

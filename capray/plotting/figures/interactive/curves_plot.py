@@ -322,7 +322,7 @@ def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, Any]:
     """Return the texts of a trace and their positions. Blank lines move a text from its point."""
     texts = []
     positions = []
-    for text, level, anchor in notes:
+    for text, level, anchor, _ in notes:
         blanks = [" "] * (abs(level) - 1)
         texts.append("<br>".join([text, *blanks] if level > 0 else [*blanks, text]))
         positions.append(f"{'top' if level > 0 else 'bottom'} {TEXT_SIDES[anchor]}")
