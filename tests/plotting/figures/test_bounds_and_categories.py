@@ -121,6 +121,11 @@ def test_only_a_metric_that_is_exactly_zero_in_every_trial_loses_its_panel(colum
     assert ",lost_writes," in curves_as_csv(curves)
 
 
+def test_stale_reads_are_called_zero_only_for_the_measured_period():
+    rows = trials("mine", 3, 8, stale_share_ordered_during=0)
+    assert "0 during the partition in every trial" in " ".join(texts_of(load_curves(rows, METRICS)))
+
+
 @pytest.mark.parametrize(
     ("column", "unit"),
     [

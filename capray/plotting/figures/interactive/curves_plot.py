@@ -112,18 +112,25 @@ def plot_curves_figure(curves: Curves, narrow: bool = False) -> dict[str, Any]:
         heading = make_panel_title(headings[number], (left + right) / 2, top, size)
         layout["annotations"].append(heading | {"yshift": 8})  # The notes of points fit below.
         place = {"xaxis": f"x{suffix}", "yaxis": f"y{suffix}"}
-        traces = [
-            {**_with_one_colour(trace, line), **place, "legendrank": rank}
-            for rank, line in enumerate(lines, 1)
-            if panel.has(line.label)
-            for trace in line_traces(panel, line, ticks)
-        ]
+        traces = [trace | place for trace in _restylable_traces(panel, lines, ticks)]
         # Plotly pads an automatic range, which brings the points closer together.
         inner_width = 0.8 * (right - left) * (width - LEFT)
         separate_notes(traces, panel, ticks, inner_width, stretch * plot_height)
         data += traces
     _list_each_line_once(data)
     return {"data": data, "layout": layout}
+
+
+def _restylable_traces(
+    panel: Panel, lines: Sequence[CurveLine], ticks: Sequence[Tick]
+) -> list[dict[str, Any]]:
+    """Return the traces of a panel's lines, each with its line's rank in the legend."""
+    return [
+        _with_one_colour(trace, line) | {"legendrank": rank}
+        for rank, line in enumerate(lines, 1)
+        if panel.has(line.label)
+        for trace in line_traces(panel, line, ticks)
+    ]
 
 
 def _list_each_line_once(traces: Sequence[dict[str, Any]]) -> None:
