@@ -18,12 +18,12 @@ def describe_usage_error(error: Any, arguments: Sequence[str], commands: Sequenc
     message, param = str(error.format_message()), getattr(error, "param", None)
     if message.startswith("No such command"):
         typed = next((word for word in arguments if word[:1] != "-"), "")
-        return str(no_such_command(typed, commands))
+        hint = ". Use report or compare for plots" if typed == "plot" else ""
+        return f"{no_such_command(typed, commands)}{hint}"
     context = getattr(error, "ctx", None)
     if context and message.startswith(("No such option", "Missing argument")):
         where = f"{context.command_path} --help lists the arguments and options"
         if option := getattr(error, "option_name", ""):
-            meant = ask_if_meant(_nearest_options(option, context.command))
             hint = suggest_options(context.command.name, option, options_of(context.command))
             if context.command.name == "sweep":
                 from capray.commands.support.sweep_hints import suggest_sweep_option
@@ -31,6 +31,8 @@ def describe_usage_error(error: Any, arguments: Sequence[str], commands: Sequenc
                 hint = suggest_sweep_option(option) or hint
             if hint:
                 where = f"{where}. {hint}"
+            nearest = _nearest_options(option, context.command)
+            meant = ask_if_meant([it for it in nearest if it not in hint.split()])
             return f"No such option: {option}; {where}{meant}"
         return f"{message.rstrip('.?')}; {where}"
     accepts = "a whole number" if "valid int" in message else ""

@@ -65,6 +65,11 @@ def test_a_container_that_starts_the_server_leaves_no_doubt(tmp_path: Path, thir
     assert (config.nodes, config.unsafe) == (3, [])
 
 
+def test_a_variable_with_the_whole_configuration_proves_a_server(tmp_path: Path) -> None:
+    server = "build: ./patroni, environment: {PATRONI_CONFIGURATION: 'scope: shop'}"
+    assert "server-count" not in read(tmp_path, compose(server, server)).unsafe
+
+
 def test_a_list_of_members_settles_the_count(tmp_path: Path) -> None:
     members = " ".join(f"server.{n}=host{n}:1:2" for n in range(3))
     server = container("zookeeper", ZOO_SERVERS=members)
@@ -112,6 +117,7 @@ def test_an_override_settles_the_value_on_which_servers_disagree(tmp_path: Path)
 HARMLESS = [
     (ZOO_CFG, "java.env", '#!/bin/sh\nexport JVMFLAGS="-Xms2g -Xmx2g $JVMFLAGS"\nZK_SERVER_HEAP=2'),
     (ZOO_CFG, "log4j.properties", "log4j.rootLogger=INFO, CONSOLE"),
+    (ZOO_CFG, "zookeeper-env.sh", 'JVMFLAGS=""'),
     (CASSANDRA, "jvm-server.options", "# heap\n-Xmx4G\n-XX:+UseG1GC"),
     (CASSANDRA, "tables.cql", TABLE),
     (POSTGRES, "init.sql", f"{TABLE}INSERT INTO orders VALUES (1, 'a;b');"),

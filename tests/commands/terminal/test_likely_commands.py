@@ -112,6 +112,7 @@ def test_a_command_that_would_fail_is_not_suggested(guess, monkeypatch, capsys, 
     [
         ("run etcd --partition-duration 10", "Use --partition majority --for VALUE"),
         ("run cassandra --hinted-handoff maybe", "Use --set hinted_handoff=VALUE"),
+        ("plot missing", "Use report or compare"),
         ("search --hinted-handoff off", "Use --set hinted_handoff=VALUE"),
         ("sweep --hinted-handoff maybe", "or --set hinted_handoff=VALUE"),
     ],

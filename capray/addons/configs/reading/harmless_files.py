@@ -66,7 +66,7 @@ def _tunes_jvm(line: str) -> bool:
             return bool(re.fullmatch(r"""["']?[\w./-]*["']?""", line))
         own_value = (f"${name}", f"${{{name}}}")
     words = re.sub("[\"']", "", line).split()
-    return bool(words) and all(word in own_value or _JVM_FLAG.fullmatch(word) for word in words)
+    return all(word in own_value or _JVM_FLAG.fullmatch(word) for word in words)
 
 
 def _is_plain_schema(text: str) -> bool:

@@ -180,7 +180,7 @@ def _spell(key: ConfigKey, text: str) -> str | None:
 FORMAT = ConfigFormat(
     names=r"patroni|spilo|acid\.zalan|crunchydata",
     priority=90,
-    server_keys=r"^patroni_(?:name|scope)|^spilo_|bootstrap_dcs|loop_wait$|^restapi_listen"
+    server_keys=r"^patroni_configuration$|^patroni_(?:name|scope)|^spilo_|bootstrap_dcs|loop_wait$|^restapi_listen"
     r"|^(?:synchronous_mode|maximum_lag_on_failover|postgresql_use_slots)$",
     prefixes=r"patroni_postgresql|patroni|postgresql|postgres",
     publishers="zalando|acid",
