@@ -121,3 +121,5 @@ def _remove_doubts(row: dict[str, Any], varied: dict[str, int]) -> None:
             del row[column]
     for column in ("availability", "availability_read", "availability_write"):
         row[column] = row.get(column) or 0.5
+    for column in ("operations_read", "operations_write"):
+        row[column] = row.get(column) or 1

@@ -44,7 +44,8 @@ def _list_cells_of_trials(table: dict[str, Any]) -> Iterator[str]:
         words = [*column.get("words", ()), None]
         values = column.get("values") or [words[at] for at in column["at"]]
         for value, inexact in zip(values, table.get("inexact") or [{}] * len(values)):
-            if name in inexact or value is not None:
+            has_own_flags = str(value).startswith("{")  # The cell is a part of a row, as JSON.
+            if (name in inexact or value is not None) and not has_own_flags:
                 yield f"{name}:{inexact.get(name, value)}"
 
 
