@@ -13,7 +13,6 @@ from typing import Any
 
 from capray.common.plain_data import Row
 from capray.measures.measure import WINDOW_COUNTS
-from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.plotting.pages.html import collapsible_section, embed_json
 from capray.plotting.pages.inexact_cells import INEXACT_CELLS, word_inexact_cells
 from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
@@ -144,14 +143,17 @@ def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str
     """Encode rows as JSON columns within `TABLE_BYTES`, and count the columns that did not fit.
 
     The important columns come first. A text column is stored as indices into a list of its distinct
-    values. A column that equals an earlier column refers to that column. `key`, `wall_rounds` and
-    the columns without any value are omitted. `replaced` gives further columns or other values.
+    values. A column that equals an earlier column refers to that column. `key`, `wall_rounds`, the
+    `beside_` columns and those without any value are omitted. `replaced` gives further columns or
+    other values.
     """
     names = dict.fromkeys([*column_names(rows), *replaced])
     first = dict.fromkeys(
         (*COORDINATES, "policy", "duration_us", "replay", "trials", OMITTED, *FIRST)
     )
-    unlisted = ("key", "wall_rounds", WINDOW_COUNTS, STORED_DOUBTS, INEXACT_CELLS)
+    unlisted: tuple[str, ...] = ("key", "wall_rounds", WINDOW_COUNTS, INEXACT_CELLS)
+    # Only a study knows which of the columns that it adds beside the standard ones are bounds.
+    unlisted += tuple(name for name in names if name.startswith("beside_"))
     packed: dict[str, Any] = {}
     seen: dict[str, str] = {}
     spent = left = 0
