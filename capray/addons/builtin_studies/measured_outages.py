@@ -12,13 +12,14 @@ from collections.abc import Callable, Mapping, Sequence
 
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import is_ok
-from capray.measures.readings import Doubt, Kind, Reading, read
+from capray.measures.readings import Doubt, Kind, Reading, flag_metric_of, read
 from capray.measures.stored_doubts import with_stored_doubts
 from capray.record.record import Operation
 from capray.replica import SECOND
 from capray.sweep.study_framework.trial_readings import read_trial
 
 UNENDED = "beside_unended"
+STANDARD = "gap_write_us"  # The standard metric by whose rules these outages are read.
 # A shorter time without a success at the end of a trial is usual while some clients are cut off.
 LASTING_S = 2
 NOT_RECORDED = "the stored trials do not record whether an outage ended (run again with --fresh)"
@@ -49,7 +50,7 @@ def read_outage(row: Row, column: str) -> Reading:
     """Return what a trial shows about an outage that its study computed, in the column's unit."""
     value = row.get(column)
     is_open = column in row.get(UNENDED, "").split()
-    reading = read({"gap_write_us": value, "gap_write_censored": is_open}, "gap_write_us")
+    reading = read({STANDARD: value, flag_metric_of(STANDARD): is_open}, STANDARD)
     if value is not None and UNENDED not in row:
         doubts = {Doubt.UNSETTLED: NOT_RECORDED}
         return reading._replace(kind=Kind.AT_LEAST, high=math.inf, doubts=doubts)

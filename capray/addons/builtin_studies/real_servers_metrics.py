@@ -14,7 +14,7 @@ from capray.addons.builtin_studies.real_comparison import (
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of
-from capray.measures.readings import Reading
+from capray.measures.readings import Reading, flag_metric_of
 from capray.measures.service.availability import failover_columns
 from capray.record.record import Record
 from capray.replica import SECOND
@@ -77,7 +77,7 @@ def script_measures(record: Record) -> Row:
     for kind in ("read", "write"):
         gap_us = outages[f"gap_{kind}_us"]
         row[f"maj_gap_{kind[0]}"] = None if gap_us is None else gap_us / SECOND
-        unended[f"beside_maj_gap_{kind[0]}"] = outages[f"gap_{kind}_censored"]
+        unended[f"beside_maj_gap_{kind[0]}"] = outages[flag_metric_of(f"gap_{kind}_us")]
         # Completion times of requests since the partition began, by node.
         ended: dict[int | None, list[int]] = {}
         for op in history:

@@ -320,7 +320,8 @@ def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
 
 def finding_of(times_us: list[int | None], *words: str) -> str:
     _, sweep, _ = parse_request("raft_elections", ["--range", "150-300", *words])
-    rows = [{"label": "150-300", "leaderless_us": us} for us in times_us]
+    digest = build_trial_scenario(sweep, points(sweep)[0], 0).digest()
+    rows = [{"label": "150-300", "scenario": digest, "leaderless_us": us} for us in times_us]
     return page(sweep, rows, answers(sweep, rows)).answer
 
 

@@ -24,12 +24,10 @@ ROOT = Path(__file__).parents[3]
 SCRIPT = ROOT / "experiments" / "redis_failover.py"
 
 
-def studied(directory: Path, *options: str, is_short: bool = True) -> StudyResults:
-    """Run the study with these options. Short trials begin and end sooner, because the loss is
-    decided within seconds after the heal."""
+def studied(directory: Path, *options: str) -> StudyResults:
+    """Run the study with these options, and return what it finds."""
     _, whole, _ = parse_request("redis_failover", list(options))
-    sweep = msgspec.structs.replace(whole, at_us=3_000_000, after_us=10_000_000)
-    run_sweep(sweep if is_short else whole, directory, "local")
+    run_sweep(whole, directory, "local")
     return read_study_results(directory)
 
 
@@ -98,7 +96,7 @@ def test_an_invalid_option_gives_a_single_line_error_and_exit_code_2(tmp_path: P
 def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path) -> None:
     """Redis 7.0.15, cut for 20 s: 368 to 432 with clients beside their nodes (5 runs), 607 with
     clients outside of the cut."""
-    found = studied(tmp_path, "--cut", "20s", "--min-replicas", "0", "--seeds", "2", is_short=False)
+    found = studied(tmp_path, "--cut", "20s", "--min-replicas", "0", "--seeds", "2")
     lost = {one["placement"]: one for one in found.answers if one.measure == "lost"}
     for placement, real in (("beside", 398), ("outside", 607)):
         assert lost[placement]["measured"] == real
