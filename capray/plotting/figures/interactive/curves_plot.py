@@ -8,7 +8,7 @@ of its traces and the domains of its subplots must not change.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.common.plain_data import Row
@@ -239,14 +239,7 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     by_tick = {point.tick: point for point in panel.points.get(line.label, ())}
     trials_at = panel.axis.trials[line.label]
     bounds = {tick for tick, point in by_tick.items() if point.growth_mark(metric)}
-    ticks: list[Tick] = []
-    points: list[CurvePoint | None] = []  # An entry without a point interrupts the line.
-    for tick in sorted(trials_at):
-        if points and points[-1] and tick in by_tick and bounds & {tick, ticks[-1]}:
-            ticks.append(tick)
-            points.append(None)
-        ticks.append(tick)
-        points.append(by_tick.get(tick))
+    ticks, points = _interrupt_line(sorted(trials_at), by_tick, bounds)
     estimates = [point.estimate if point else None for point in points]
     bars = [None if tick in bounds else estimate for tick, estimate in zip(ticks, estimates)]
     shared = {
@@ -299,6 +292,21 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     places = [list(point_of(row)) for row in rows]
     singles = scatter(x, y, mode="markers+text", marker=look, text=counts, **shared)
     return [means, {**singles, "hovertext": tooltips, "customdata": places}]
+
+
+def _interrupt_line(
+    every_tick: Sequence[Tick], by_tick: Mapping[Tick, CurvePoint], bounds: set[Tick]
+) -> tuple[list[Tick], list[CurvePoint | None]]:
+    """Return the ticks and points of a trace, with a gap at each missing value and around each bound."""
+    ticks: list[Tick] = []
+    points: list[CurvePoint | None] = []
+    for tick in every_tick:
+        if points and points[-1] and tick in by_tick and bounds & {tick, ticks[-1]}:
+            ticks.append(tick)
+            points.append(None)
+        ticks.append(tick)
+        points.append(by_tick.get(tick))
+    return ticks, points
 
 
 def separate_notes(
