@@ -8,8 +8,8 @@ one replica and finds no mismatch to repair. Five nodes hold three replicas of e
 popularity is Zipfian, so hot keys are read and written again after the heal but cold keys are not.
 Clients continue for 20 s after the heal. After a quiet period, every node reads every key.
 
-A trial has converged if every replica had the newest write that was acknowledged before the heal,
-or a newer write, before those final reads. The final reads do not count, because they trigger read
+A trial has converged if no replica was behind any more before those final reads (the metric
+`convergence` of docs/measures.md). The final reads do not count, because they trigger read
 repair. `divergence_final` is the fraction of (key, replica pair) combinations that differ even
 after the final reads, and `stale_reads_final` counts the stale final reads. Anti-entropy repair
 converges in about one interval. The study runs it every 20 s, whereas operators usually run it
@@ -39,6 +39,7 @@ from capray.addons.builtin_studies.repair_report import (
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import duration_us, invalid_value
+from capray.measures.readings import read
 from capray.sweep.study_framework.measured_vs_published import FIRST, group_by
 from capray.sweep.study_framework.study import all_answers_section, only_value
 
@@ -175,7 +176,7 @@ def _answer(measure: str, scale: float, trials: list[Row], of: Variant, cut: str
         **about,
         trials=len(trials),
     )
-    if measure == "convergence_s" and (never := values.count(None)):
+    if measure == "convergence_s" and (never := [has_converged(it) for it in trials].count(False)):
         note = (
             f"{never} of {format_count(len(trials), 'trial')} did not converge within {WATCHED_S} s"
         )
@@ -183,21 +184,29 @@ def _answer(measure: str, scale: float, trials: list[Row], of: Variant, cut: str
     return answer
 
 
+def has_converged(row: Row) -> bool | None:
+    """Return whether a trial converged before the final reads, or None if it could not tell."""
+    time_us = read(row, "convergence_us").rank
+    return None if time_us is None else time_us < AFTER_US + QUIET_US
+
+
 def value_of(row: Row, measure: str) -> Any:
     """Return a trial's metric. Convergence counts only if it happened before the final reads."""
-    at = row["convergence_us"]
-    settled = at is not None and at < AFTER_US + QUIET_US
     if measure == "converged_share":
-        return settled
+        return has_converged(row)
     if measure == "convergence_s":
-        return at if settled else None
+        return row["convergence_us"] if has_converged(row) else None
     return row[measure]
 
 
 def page(sweep: Sweep, rows: Sequence[Row], answers: list[Answer]) -> Page:
     """Build the report, which shows the mechanisms and hint windows that suffice for convergence."""
     cut = max((row["duration"] for row in rows), key=duration_us)
-    by_label = group_by((row for row in rows if row["duration"] == cut), lambda row: row["label"])
+    longest = [row for row in rows if row["duration"] == cut]
+    if any(has_converged(row) is None for row in longest):
+        finding = "It is unknown which mechanisms suffice, because some trials could not tell."
+        return Page(answer=finding, parts=[all_answers_section(answers)], reading=READING)
+    by_label = group_by(longest, lambda row: row["label"])
     trials = {
         it.label: [value_of(row, "convergence_s") for row in by_label[it.label]]
         for it in sweep.variants

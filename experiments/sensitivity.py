@@ -17,9 +17,13 @@ from msgspec.structs import replace
 import capray
 from capray.addons.builtin_studies.partition_sweep import SET_UPS
 from capray.common.theme import format_count, percent
-from capray.measures.readings import GROWTH_NOTE
+from capray.measures.readings import GROWTH_NOTE, read
 from capray.plotting.data.applicability import has_few_requests, stale_reads_apply
-from capray.plotting.figures.interactive.style import apply_common_layout, assign_line_styles
+from capray.plotting.figures.interactive.style import (
+    apply_common_layout,
+    assign_line_styles,
+    hollow_marker,
+)
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.prose.mean_text import format_mean_count
 from capray.plotting.prose.unsettled_trials import can_grow, describe_unsettled_trials, mark_growth
@@ -91,6 +95,11 @@ def build_sweep(options: Namespace, *, policy=(), nodes=(NODES,), durations=()) 
     return select_configurations(sweep, policy)
 
 
+def has_values(trials: pl.DataFrame, column: str) -> bool:
+    """Return whether every trial shows a value or a bound. A zero without evidence is neither."""
+    return all(read(trial, column).position is not None for trial in trials.to_dicts())
+
+
 def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
     """Return one of the `TABLES` as means over the seeds, beginning with its headings.
 
@@ -102,14 +111,14 @@ def tabulate(trials: pl.DataFrame, title: str) -> list[list[str]]:
         own = trials.filter(label=label)
         if own.is_empty():
             return "not run"
-        if own[column].has_nulls():
+        if not has_values(own, column):
             return "unknown"
         return mark_growth(format_value(own[column].mean()), can_grow(own.to_dicts(), column))
 
     table = [[title, *CHANGES]]
     for name in DATABASES.values():
         own = trials.filter(pl.col("label").str.starts_with(f"{name}: "))
-        if own[column].ne_missing(0).any() or can_grow(own.to_dicts(), column):
+        if any(read(trial, column).exact != 0 for trial in own.to_dicts()):
             table.append([name, *(cell(f"{name}: {change}") for change in CHANGES)])
     return table
 
@@ -119,7 +128,7 @@ def compute_means(trials: pl.DataFrame, column: str) -> dict[tuple[str, str], fl
     return {
         tuple(label.split(": ")): own[column].mean()
         for [label], own in trials.group_by("label", maintain_order=True)
-        if column in own.columns and not own[column].has_nulls()
+        if column in own.columns and has_values(own, column)
         if not column.startswith("stale") or stale_reads_apply(own.to_dicts())
     }
 
@@ -179,12 +188,17 @@ def plot_changes(results: capray.Results) -> go.Figure:
             offset = 0.8 * (
                 (index + 0.5) / len(CHANGES) - 0.5
             )  # Equal means must not hide each other.
+            markers = [
+                hollow_marker(style.marker) if can_grow(it.to_dicts(), column) else style.marker
+                for it in groups
+            ]
             trace = make_scatter(
                 change,
                 [tuple(factor * value for value in values) for values in ranges],
                 [names.index(name) + offset for name in shown],
                 style,
                 legend=panel is panels[0],
+                marker={"symbol": markers},
                 text=[f"{it['label'][0]}: {capray.format_mean(it, column)}" for it in groups],
                 hover="%{text}",
                 cliponaxis=False,
@@ -197,6 +211,8 @@ def plot_changes(results: capray.Results) -> go.Figure:
         f"if its trials did not run or lack the metric. Writes that last-write-wins discarded do not "
         f"count as lost. {describe_unsettled_trials(trials.to_dicts(), with_example=False)}"
     )
+    if any(can_grow(trials.to_dicts(), column) for column, _ in TABLES.values()):
+        caption += " A hollow marker is a lower bound."
     apply_common_layout(
         figure, "The nine-database sweep with one change at a time", caption, height
     )

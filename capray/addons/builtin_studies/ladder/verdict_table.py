@@ -253,6 +253,8 @@ class LadderCell(NamedTuple):
             phrase = "as documented, and no stronger"
         else:
             phrase = "as documented; no violation of linearizability observed"
+        if undecided := count_open_losses(self.rows):
+            phrase += f"; a loss is not ruled out in {format_count(undecided, 'trial')}"
         return phrase + (
             f"; acknowledged writes lost in {self.loses} of {format_count(len(self.rows), 'trial')}"
             if self.loses
