@@ -9,6 +9,7 @@ import shlex
 import subprocess
 import sys
 import tempfile
+import traceback
 from collections.abc import Callable, Hashable, Sequence
 from importlib import import_module
 from pathlib import Path
@@ -127,6 +128,8 @@ def _run_in_state(commands: str, state: str, trials: OverwrittenTrials) -> dict[
                 cli.main()
             except SystemExit as stop:
                 status = stop.code or 0
+            except Exception:  # noqa: BLE001 (A crash is one more fault of the output.)
+                traceback.print_exc()
     texts = {"terminal": printed.getvalue(), "exit code": f"exit {status}"}
     for path in sorted(set(Path().rglob("*")) - earlier):
         texts |= read_texts(path)
