@@ -57,8 +57,10 @@ def describe_losses(answers: Sequence[Answer]) -> str:
             f"{amount} acknowledged writes"
             + f" with min-replicas-to-write {replicas}" * bool(replicas)
         )
+    is_bound = any(answer.bound for answer in losses if answer["cut"] == cut)
     sentences = [
-        f"In a partition of {duration_us(cut) / SECOND:g} s, Redis lost {', and '.join(amounts)}."
+        f"In a partition of {duration_us(cut) / SECOND:g} s, Redis lost {', and '.join(amounts)}"
+        + (", in the worst trials." if is_bound else ".")
     ]
     if any(answer.left_out for answer in answers if answer.measure == "lost"):
         sentences.append("The loss of some trials is unknown.")
@@ -136,7 +138,8 @@ def _separate_bounds(drawn: go.Figure, name: str, series: Sequence[Answer]) -> N
     line.y = [None if answer.bound else answer.simulated for answer in series]
     style = LineStyle(line.marker.color, "triangle-up-open", "")
     hover = f"{name}: at least %{{y:,.4g}}"
-    drawn.add_trace(make_scatter(name, line.x, bounds, style, 10, hover=hover, showlegend=False))
+    options = {"hover": hover, "showlegend": False, "marker": {"line": {"width": 2}}}
+    drawn.add_trace(make_scatter(name, line.x, bounds, style, 10, **options))
 
 
 def figure(by_line: dict[str, list[Answer]]) -> go.Figure:
