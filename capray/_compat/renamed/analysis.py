@@ -151,8 +151,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "verdicts": "check_commuting_trial",
         "witness_of": "kind_and_witness",
     },
+    "capray.measures.consistency.convergence": {"convergence": "convergence_columns"},
     "capray.measures.consistency.divergence": {
-        "convergence": "convergence_columns",
         "covers": "superseded_write_masks",
         "curve": "sample_divergence",
         "divergence": "divergence_columns",
