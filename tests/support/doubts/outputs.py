@@ -42,7 +42,8 @@ COMMANDS = {
     "worse-loss": f"{GATE} --measure lost_write_time --threshold lost_write_time=5s",
     "worse-outage": f"{GATE} --measure write_outage --threshold write_outage=5s",
 }
-FEWER_TRIALS = {
+OPTIONS = {
+    "raft_elections": "--seeds 2",
     "ladder": "--policy cassandra",
     "members": "--policy etcd",
     "planned_restarts": "--policy etcd",
@@ -58,7 +59,7 @@ def list_outputs() -> dict[str, str]:
 
     small = "--scale ci --seeds 1 --engine local --out out"
     return COMMANDS | {
-        name: f"experiment {name} {small} {FEWER_TRIALS.get(name, '')}"
+        name: f"experiment {name} {small} {OPTIONS.get(name, '')}"
         for name in sorted(scripts().keys() - NEED_SERVERS)
     }
 
