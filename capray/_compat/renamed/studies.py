@@ -269,9 +269,9 @@ RENAMED: dict[str, dict[str, str]] = {
         "split_share": "split_vote_probability",
         "times": "rows_with_label",
     },
+    "capray._compat.legacy_election_functions": {"as_published": "is_published_setup"},
     "capray.experiments.raft_elections": {
         "answer_time": "vote_reply_latency",
-        "as_published": "is_published_setup",
         "election": "make_election_variant",
         "milliseconds": "parse_milliseconds",
         "ranges": "requested_timeout_ranges",
