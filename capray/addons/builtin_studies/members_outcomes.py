@@ -51,7 +51,7 @@ class Outcome(NamedTuple):
 GOES_ON = Outcome("goes on", "stays available and survives another failure", DARK["answered"])
 REFUSED = Outcome("refused", "rejects the first step and stays available", LIGHT["warn"])
 NEXT_LOSS = Outcome("next loss", "stays available until another failure", DARK["stale"])
-UNKNOWN = Outcome("unknown", "has too few writes to tell", LIGHT["paper"])
+UNKNOWN = Outcome("unknown", "has too few writes to tell", "#f7f7e0")
 STOPS = Outcome("stops", "has a write outage during the replacement", LIGHT["rule"])
 # The outcomes from the best to the worst.
 OUTCOMES = {outcome.name: outcome for outcome in (GOES_ON, REFUSED, NEXT_LOSS, UNKNOWN, STOPS)}

@@ -188,7 +188,7 @@ def _key(table: Sequence[OutcomeCell], frame: TableLayout, cut_s: float) -> str:
     lines = [
         f"partition of {cut_s:g} s; ★ initial leader{marks * is_compared}",
         f"nodes that accept writes at the end; {trials}",
-        "outage: the longest time in which writes failed",
+        "outage: the write outage of the largest side",
     ]
     return "<br>".join(lines if not frame.left else [lines[0], "; ".join(lines[1:])])
 
@@ -256,7 +256,7 @@ def rules_table(table: Sequence[OutcomeCell]) -> str:
         if cell.shape == shape.name
     ]
     caption = (
-        "The write outage is the longest time in which writes failed, and can last beyond the "
+        "The write outage is that of the largest side's clients, and can last beyond the "
         "heal. The leader changes are counted during the partition."
     )
     caption = html.escape(" ".join([caption, *explain_bounds(cell.outage for cell in table)]))

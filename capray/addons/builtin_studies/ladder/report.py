@@ -151,6 +151,9 @@ def figure(table: Sequence[LadderCell]) -> go.Figure:
         False,
     )
     drawn.update_annotations(font_size=11)
+    # Plotly would leave out the name of a row or column in which no cell has a colour.
+    drawn.update_xaxes(type="category", categoryarray=faults)
+    drawn.update_yaxes(type="category", categoryarray=names)
     drawn.update_xaxes(side="top", tickangle=-40, showgrid=False, range=[-0.5, len(faults) - 0.5])
     drawn.update_yaxes(autorange="reversed", showgrid=False, tickfont={"size": 11})
     margin = {"l": LEFT, "t": TOP, "b": 20, "r": 60}
