@@ -345,7 +345,9 @@ def plane_table(plane: Sequence[PacelcPoint]) -> str:
         for place in plane
     ]
     below = [place for place in plane if place.below_bound]
-    caption = BOUND.format(below=len(below), broken=sum(place.broken > 0 for place in below))
+    bound = "at least " if any(place.undecided and not place.broken for place in below) else ""
+    broken = sum(place.broken > 0 for place in below)
+    caption = BOUND.format(below=len(below), broken=f"{bound}{broken}")
     return (
         render_html_table([*heads, *(head for *_, head, _, _ in MEASURED.values())], rows) + caption
     )

@@ -458,7 +458,9 @@ def answers(rows: Sequence[Row], patterns: Sequence[MessagePattern] = PATTERNS) 
         comparison: dict[str, Any] = {"published": place.pattern.published, "within": place.within}
         if place.pattern.published:
             comparison["expected_from"] = PUBLICATION
-            if place.within is None:
+            if place.within is None and place.undecided:
+                comparison["undecided_because"] = "a trial without a partition has no verdict"
+            elif place.within is None:
                 comparison["undecided_because"] = "the trials showed no anomaly without a partition"
         answers += [
             Answer(measure="class", simulated=place.measured, **comparison, **about),
