@@ -158,16 +158,7 @@ def compare_rows(
         new = second[second_key]
         if not _is_comparable(old, new, measure):
             continue
-        values = [it for point in (old, new) for it in point.values.get(measure, {}).values()]
-        mean = _build_hypothesis(
-            _values_by_seed(old, measure),
-            _values_by_seed(new, measure),
-            limits.of(measure),
-            same_requests,
-            is_yes_or_no=all(isinstance(value, bool) for value in values),
-        )
-        if all(isinstance(value, int) for value in values):
-            mean = replace(mean, resolution=1)
+        mean = _hypothesize_equal_means(old, new, measure, limits.of(measure), same_requests)
         censoring = _build_hypothesis(
             old.censored[measure], new.censored[measure], 0, same_requests, is_yes_or_no=True
         )
@@ -198,6 +189,21 @@ def compare_rows(
     family = [test for tests in compared for test in (tests.mean, tests.censoring)]
     rejected = reject_hypotheses([*family, *dict.fromkeys(pooled.values())])
     return [_judge_metric(tests, pooled.get(tests.mean), rejected) for tests in compared]
+
+
+def _hypothesize_equal_means(
+    old: PointValues, new: PointValues, measure: str, threshold: float, same_requests: bool
+) -> Hypothesis:
+    """Build the null hypothesis that a metric's means at two points differ by at most `threshold`."""
+    values = [it for point in (old, new) for it in point.values.get(measure, {}).values()]
+    mean = _build_hypothesis(
+        _values_by_seed(old, measure),
+        _values_by_seed(new, measure),
+        threshold,
+        same_requests,
+        is_yes_or_no=all(isinstance(value, bool) for value in values),
+    )
+    return replace(mean, resolution=1) if all(isinstance(it, int) for it in values) else mean
 
 
 def _find_inconsistent_labels(points: Mapping[Place, PointValues]) -> set[str]:

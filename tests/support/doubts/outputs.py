@@ -43,7 +43,8 @@ COMMANDS = {
     "worse-outage": f"{GATE} --measure write_outage --threshold write_outage=5s",
 }
 OPTIONS = {
-    "raft_elections": "--seeds 2",
+    "raft_elections": "--seeds 4",
+    "pbs_staleness": "--fit wan --samples 200",
     "ladder": "--policy cassandra",
     "members": "--policy etcd",
     "planned_restarts": "--policy etcd",
