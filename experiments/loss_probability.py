@@ -159,6 +159,9 @@ def draw_plot(results: capray.Results) -> str:
 
 if __name__ == "__main__":
     results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
-    svg = f"{draw_plot(results)}\n{digest_stamp(results.manifest())}"
-    (results.path / "plot.svg").write_text(svg, encoding="utf-8")
-    print("Plot:", write_plot_page(results.path, loss_curves(results)), file=sys.stderr)
+    if all(lost_a_write(trial) is None for trial in results.ordered()):
+        print("There is no plot, because no trial could count lost writes.", file=sys.stderr)
+    else:
+        svg = f"{draw_plot(results)}\n{digest_stamp(results.manifest())}"
+        (results.path / "plot.svg").write_text(svg, encoding="utf-8")
+        print("Plot:", write_plot_page(results.path, loss_curves(results)), file=sys.stderr)
