@@ -378,6 +378,7 @@ def read_slower_node_outage(row: Metrics) -> Reading | None:
     """Return the slowest node's write outage if it is clearly longer than that of its side."""
     if Doubt.SLOWER_NODE not in read(row, WRITE_OUTAGE).doubts:
         return None
+    row = with_stored_doubts(row)
     node = read(row, NODE_OUTAGE)
     is_similar = is_resolved(row[NODE_OUTAGE] - row[WRITE_OUTAGE], row[NODE_OUTAGE])
     return None if is_similar and not node.never_ended else node
