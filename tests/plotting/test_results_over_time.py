@@ -520,8 +520,9 @@ def test_the_axis_follows_a_longer_real_trial_until_it_has_recovered(small, fail
 
 
 def test_the_caption_claims_nothing_about_the_part_that_is_cut_off():
-    figure = capray.plot_over_time([RESULTS / "hinted-handoff", RESULTS / "real/hinted-handoff"])
-    assert f"The real trials of {CASSANDRA} (hinted handoff true) ran longer than" in figure.caption
+    results = [RESULTS / "hinted-handoff", RESULTS / "real/hinted-handoff"]
+    figure = capray.plot_over_time(results, where={"hinted_handoff": True})
+    assert "The real trials ran longer than" in figure.caption
     assert "without further" not in figure.caption
 
 

@@ -10,6 +10,7 @@ measures only what the requests prove: a run of failed writes, or the wait for a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -46,7 +47,8 @@ def find_slowest_node_outage(finder: OutageFinder) -> Outage | None:
         return None
     ordered = np.flatnonzero(own)
     ordered = ordered[np.lexsort((ops.due[ordered], ops.node[ordered]))]
-    by_node = np.split(ordered, np.flatnonzero(np.diff(ops.node[ordered])) + 1)
+    ends = np.cumsum(np.bincount(ops.node[ordered])).tolist()
+    by_node = [ordered[start:end] for start, end in pairwise([0, *ends]) if start < end]
     for positions in by_node:
         counted[positions] &= _is_expected_to_write(finder, positions)
     outages = [
@@ -84,7 +86,8 @@ def _is_expected_to_write(finder: OutageFinder, positions: Times) -> Flags:
 
 def _find_runs(flags: Flags) -> list[tuple[int, int]]:
     """Return the first index of each run of true flags, and the index after that run."""
-    edges = np.flatnonzero(np.diff(flags, prepend=False, append=False)).tolist()
+    padded = np.concatenate(([False], flags, [False]))
+    edges = np.flatnonzero(padded[1:] != padded[:-1]).tolist()
     return list(zip(edges[::2], edges[1::2]))
 
 

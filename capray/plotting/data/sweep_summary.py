@@ -163,7 +163,7 @@ def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> tuple[list[st
     """Say what the declared examples did in the longest partition of one size.
 
     An example is left out if an axis gives it several values. Returns the lines, and the
-    labels that they describe.
+    labels that they describe in full, which excludes those with a worse anomaly at another point.
     """
     labels: dict[str, set[str]] = {label: set() for label in find_cap_examples(manifest)}
     for row in rows:
@@ -174,7 +174,16 @@ def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> tuple[list[st
         return [], set()
     point = pick_size_and_duration((it["nodes"], it["duration"], it["duration_us"]) for it in own)
     summary = summarize_partition(own, *point, deadline_of(manifest), manifest)
-    described = {it.label for it in summary.stores if has_example_line(it)}
+    worst = {
+        it.label: it.worst if it.anomalies else None
+        for it in summary.stores
+        if has_example_line(it)
+    }
+    described = set(worst)
+    for row in own:
+        found, shown = findings_of(row).worst, worst.get(row["label"])
+        if found and (shown is None or list(Anomaly).index(found) < list(Anomaly).index(shown)):
+            described.discard(row["label"])
     return describe_examples_at_point(summary, describes_all=True), described
 
 

@@ -83,10 +83,14 @@ def test_every_summary_mentions_a_random_trial_that_was_made_worse(seed: int, tm
     predicate = "was not linearizable" if change is INVALID else "lost acknowledged writes"
     summaries = summarize_everywhere(rows, tmp_path)
     terminal = summary_text(rows, STORED.manifest())
-    assert "3 of 5 configurations had anomalies" in terminal
     assert f"To replay a trial in which {bracket_qualifier(name)} {predicate}" in terminal
     shown, _ = summarize_default_and_sizes(rows, STORED.manifest())
     point = trial["nodes"], trial["duration"]
+    if (shown.nodes, shown.length) == point:  # The opening describes every configuration there.
+        own_line = next(line for line in terminal.splitlines() if line.startswith(f"  {name} "))
+        assert ("not linearizable" if change is INVALID else "lost write") in own_line
+    else:
+        assert "3 of 5 configurations had anomalies" in terminal
     showing_the_point = {f"report at {point}"}
     if (shown.nodes, shown.length) == point:
         showing_the_point |= {"bar figure"}
