@@ -23,29 +23,40 @@ class KeyState(msgspec.Struct, array_like=True):
             There are several if they are siblings, or if they are the updates of a counter or a set.
         merges: Whether the key's writes add to its value and replace nothing.
         removed: The elements that a client has removed from a set.
+        late: The values that arrived after a newer one, so that the replica does not need them.
     """
 
     current: dict[str, int] = {}
     merges: bool = False
     removed: set[str] = set()
+    late: set[str] = set()
+
+    def lacks(self, name: str) -> bool:
+        return name not in self.current and name not in self.late
 
 
 NOTHING = KeyState()
 TOMBSTONE = "tombstone "  # The `repr` of no value begins like this.
 
 
-def summarize_versions(versions: Iterable[Version]) -> dict[str, KeyState]:
+def summarize_versions(
+    versions: Iterable[Version], restarts: Iterable[int] = ()
+) -> dict[str, KeyState]:
     """Replay a replica's log of versions, and return the state of each key.
 
-    A purged tombstone stays current until the key is written again, because the replica still agrees
-    with those that have the tombstone.
+    A replica that reports versions at the instant of one of its `restarts` holds only those. A purged
+    tombstone stays current until the key is written again, because the replica still agrees with
+    those that have the tombstone.
     """
     states: dict[str, KeyState] = {}
     purged: set[str] = set()
+    pending_restarts = set(restarts)
     for version in versions:
+        starts_anew = version.at in pending_restarts if version.key else version.kind != "late"
+        pending_restarts.discard(version.at)
+        if starts_anew:
+            states = {}
         if not version.key:
-            if version.kind != "late":  # The replica has restarted, and reports its data again.
-                states = {}
             continue
         state = states.get(version.key) or states.setdefault(version.key, KeyState())
         name = f"{TOMBSTONE}{version.order}" if version.value is None else repr(version.value)
@@ -58,7 +69,9 @@ def summarize_versions(versions: Iterable[Version]) -> dict[str, KeyState]:
         elif version.kind == "merge":
             state.merges = True
             state.current.setdefault(name, version.at)
-        elif version.kind == "apply":
+        elif version.kind == "late":
+            state.late.add(name)
+        else:
             if version.key in purged:
                 purged.remove(version.key)
                 state.current = {}
@@ -101,14 +114,14 @@ def _find_replicas_behind_on_key(states: Mapping[int, KeyState], due_us: int) ->
     disputed = {
         name: at
         for name, at in first_stored.items()
-        if name not in removed and any(name not in state.current for state in states.values())
+        if name not in removed and any(state.lacks(name) for state in states.values())
     }
     due = [name for name, at in disputed.items() if at <= due_us]
     if any(state.merges for state in states.values()):
-        return [node for node, it in states.items() if any(name not in it.current for name in due)]
+        return [node for node, it in states.items() if any(map(it.lacks, due))]
     if not due or len(due) < len(
         disputed
     ):  # A later write is on its way, and may replace the others.
         return []
     newest = max(due, key=disputed.__getitem__)
-    return [node for node, state in states.items() if newest not in state.current]
+    return [node for node, state in states.items() if state.lacks(newest)]

@@ -46,6 +46,7 @@ ADD_1, ADD_2 = event(1, 1, 1, "merge"), event(2, 2, 2, "merge")
         ([FIRST, DELETE, event(4, 4, 4, replaces=(None,))], [event(4, 4, 4)], set()),
         ([FIRST, event(2, 2, 2)], [event(2, 2, 2)], {1}),  # One replica lacks a sibling.
         ([FIRST, event(2, 2, 2)], [event(2, 2, 2), FIRST], set()),
+        ([FIRST, event(2, 2, 2)], [event(2, 2, 2), event(3, 1, 1, "late")], set()),
         ([FIRST], [FIRST, EMPTY_RESTART], {1}),
         ([ADD_1, ADD_2, event(11, 3, 3, "merge")], [ADD_2], {1}),
         ([ADD_1, ADD_2, event(3, None, 3, "merge", (1,))], [ADD_2], set()),
@@ -53,6 +54,23 @@ ADD_1, ADD_2 = event(1, 1, 1, "merge"), event(2, 2, 2, "merge")
 )
 def test_a_replica_is_behind_if_it_lacks_a_write_that_is_due(one, other, expected):
     assert behind(one, other) == expected
+
+
+def test_a_replica_holds_only_what_it_reports_at_its_restart():
+    log = [FIRST, SECOND, event(4, 1, 1)]  # The second write had not reached the disk.
+    assert list(summarize_versions(log, restarts=[4 * S])["x"].current) == ["1"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("policy", ["abd", "crdt", "dynamo", "write-all"])
+def test_a_write_that_a_crash_undid_does_not_keep_a_trial_running(policy):
+    faults = [
+        {"kind": "disk-full", "nodes": [2], "at": "1s", "for": "3s"},
+        {"kind": "crash-host", "nodes": [2], "at": "3s", "for": "1s"},
+    ]
+    scenario = {"policy": policy, "nodes": 3, "workload": {"rate": 3, "keys": 1}, "faults": faults}
+    record = capray.simulate(scenario, 0)
+    assert record.extension_us <= 10 * S
 
 
 DYNAMO = {

@@ -327,7 +327,10 @@ def prompt_limit(ops):
 
 def write_recovery(record):
     """Return the time until every node accepts writes again, without the clients' idle time."""
-    heal = max(f["until"] or NEVER for f in record["faults"])
+    ends = [f["until"] or NEVER for f in record["faults"]]
+    for index, since, until in record["whole"]:  # A flapping partition may end in a healed phase.
+        ends[index] = since if until >= ends[index] else ends[index]
+    heal = max(ends)
     writes = [op for op in requests(record) if is_write(op)]
     booted = min([op["complete"] for op in writes if ok(op)] + [record["faults"][0]["at"]])
     has_failed_boot = any(not ok(op) and due(op) < booted for op in writes)

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 STEP_US = 10 * SECOND
 LIMIT_US = 10 * MINUTE  # The workload ends this long after the last fault, settled or not.
 IN_FLIGHT_US = 2 * SECOND  # Replicas may still differ in the writes that are younger than this.
+DISAGREED = "still disagreed with another replica"
 # The nodes report two microseconds before the workload ends, and the network decides in the next.
 LEAD_US = 2
 # These events come after the other fault events of their instant. Their number is fixed, because a
@@ -96,9 +97,8 @@ class Settling:
         if can_improve or self.due_us < self._calm_since() + DEFAULT_AFTER_US - IN_FLIGHT_US:
             self.due_us = self.load_us - IN_FLIGHT_US
         for node in sorted(self._replicas_behind()):
-            what = "still disagreed with another replica"
             self.unsettled.append(
-                Unsettled(node, what, can_lose_writes=False, can_cause_outage=False)
+                Unsettled(node, DISAGREED, can_lose_writes=False, can_cause_outage=False)
             )
             can_improve = True
         can_improve = can_improve and not self._has_never_worked()

@@ -97,7 +97,7 @@ def encode_status(node: Node, now: int, first_fault_at: int, calm_since: int) ->
         stored_at=node.versions[-1].at if node.versions else -1,
         has_succeeded=any(op.type == "ok" for op in history),
         began_before_faults=any(op.invoke < first_fault_at for op in history),
-        keys=summarize_versions(node.versions) if waits_for_agreement else {},
+        keys=summarize_versions(node.versions, node.restarted_at) if waits_for_agreement else {},
     )
     return msgspec.json.encode(status).decode()
 

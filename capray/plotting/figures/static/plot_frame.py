@@ -211,6 +211,7 @@ class PlotFrame:
         self.floor = self.bottom - min(8, area.height / 14)  # A line at 0 stays off the axis.
         self.notes = NotePlacer(area.left, area.left + area.width, self.ceiling, self.bottom)
         self.band_label = band_label
+        self.arrows: list[tuple[str, tuple[float, float]]] = []
 
     def x(self, position: float) -> float:
         """Return the horizontal pixel of a position on the axis."""
@@ -340,7 +341,7 @@ class PlotFrame:
                 parts.append(pen.for_bound().marker(x, y))
             elif label not in panel.real_points or not pen.width:
                 parts.append(pen.marker(x, y))
-            self._write_note(x, y, notes[point.tick], pen)
+            self._write_note(x, y, notes[point.tick])
         places = dict.fromkeys(self._place(panel, trial) for trial in panel.singles.get(label, ()))
         parts += [single_trial_pen(pen.style.colour).marker(*place) for place in places]
         self.figure.parts.append(pen.group("".join(parts), "curve"))
@@ -349,18 +350,24 @@ class PlotFrame:
             marker = real_pen.marker(*self._place(panel, point))
             self.figure.parts.append(f'<g stroke="{self.figure.colours["ink"]}">{marker}</g>')
             arrow = PointNote(point.growth_mark(panel.metric))
-            self._write_note(*self._place(panel, point), arrow, pen)
+            self._write_note(*self._place(panel, point), arrow)
         self._draw_censored(panel, label, name, pen)
         for point in points if self.figure.in_page else ():
             if point.trials:
                 text = f"{name}: {format_point(point, panel.metric)}"
                 self._add_tooltip(*self._place(panel, point), panel, point.trials, text)
 
-    def _write_note(self, x: float, y: float, note: PointNote, pen: Pen) -> None:
+    def _write_note(self, x: float, y: float, note: PointNote) -> None:
         if note.is_arrow:
+            place = x, y + note.down
+            if any(
+                text == note.text and math.dist(at, place) < note.size for text, at in self.arrows
+            ):
+                return  # Bounds that coincide share one arrow.
+            self.arrows.append((note.text, place))
             self.figure.parts.append(
                 f'<text x="{x:g}" y="{y + note.down:g}" font-size="{note.size:g}" font-weight="700" '
-                f'text-anchor="middle" fill="{pen.style.colour}">{note.text}</text>'
+                f'text-anchor="middle" fill="{self.figure.colours["ink"]}">{note.text}</text>'
             )
         elif note.text:
             self.write(x, y + note.down, note.text, note.size, "faint", note.anchor)
