@@ -27,6 +27,7 @@ from typing import NamedTuple
 import polars as pl
 
 import capray
+from capray.addons.builtin_studies.cluster_size_scenarios import is_comparable
 from capray.addons.builtin_studies.differential.partition_sides import (
     SIDES,
     agrees,
@@ -58,7 +59,6 @@ from capray.plotting.prose.curves_caption import name_real_servers
 from capray.record.stored_records import find_real_results
 from capray.sweep.partition_side_sizes import side_sizes
 from capray.sweep.stats import paired_difference
-from capray.sweep.trial_replay import scenario_of_row
 
 TITLE = "Successful writes during a partition, by cluster size"
 # These four texts end the labels of stored trials, so they never change. See `line_name`.
@@ -446,23 +446,6 @@ def has_simulation(real: dict, writes: pl.DataFrame) -> bool:
     return not sizes.is_empty() and sizes.min() <= real["nodes"] <= sizes.max()
 
 
-def has_same_cluster(real: Sequence[dict], results: capray.Results) -> bool:
-    """Return whether the simulated clusters have the real ones' settings, links and disks.
-
-    The clients and the durations differ on purpose, as `build_real_grid` explains.
-    """
-    path = find_real_results(results.path, REAL.removesuffix("-real"))
-
-    def clusters(manifest: dict, rows: Sequence[dict]) -> dict[str, tuple]:
-        examples = {row["label"]: row for row in rows}
-        scenarios = {label: scenario_of_row(manifest, row) for label, row in examples.items()}
-        return {label: (it.settings, it.link, it.disk, it.zones) for label, it in scenarios.items()}
-
-    simulated = clusters(results.manifest(), results.ordered())
-    measured = clusters(capray.Results(path).manifest(), real)
-    return all(simulated.get(label) == cluster for label, cluster in measured.items())
-
-
 def with_real_markers(panel: Panel, real: list[dict]) -> Panel:
     """Add a marker for each real trial of the panel's database."""
     markers = {}
@@ -531,14 +514,14 @@ def size_curves(results: capray.Results) -> Curves:
     writes = with_writes_by_side(results.frame())
     names = list_names(writes)
     caption = describe_setup(writes)
+    simulated = results.rows()
     real = [row for row in read_real_trials(results) if has_simulation(row, writes)]
+    real = [row for row in real if is_comparable(row, simulated)]
     changes = list_changes(writes)
     if rate := results.manifest()["spec"]["base"].get("workload", {}).get("total_rate"):
         changes.append(f"{rate:g} writes per second in total")
     if changes:
         caption += f" This run has {join_names(changes)}."
-    if real and (changes or not has_same_cluster(real, results)):
-        real = []  # The real servers ran without these changes.
     if real:
         caption += (
             " On real servers, every node has a client that lists all hosts. "

@@ -7,8 +7,10 @@ from statistics import mean
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 import capray
+from capray.addons.builtin_studies.cluster_size_scenarios import is_comparable
 from capray.addons.builtin_studies.differential.partition_sides import (
     COLUMNS,
     agrees,
@@ -20,7 +22,7 @@ from capray.addons.real_servers.comparison import ComparedMetric, compared_metri
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.stored_records import load_record
-from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.grid import build_trial_scenario, coordinates, points
 from capray.sweep.results import Results
 from capray.sweep.trial_replay import scenario_of_row
 
@@ -102,6 +104,32 @@ def test_the_stored_real_trials_are_those_of_the_script_and_each_has_its_markers
         for marker in markers
     ]
     assert sorted(drawn) == sorted((row["record"], it, row[it]) for row in rows for it in COLUMNS)
+
+
+@pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
+@pytest.mark.parametrize(
+    ("base", "settings"),
+    [
+        ({}, {}),
+        ({"link": {"floor_us": 150_000}}, {}),
+        ({"disk": "disk"}, {}),
+        ({"workload": {"read_share": 0.5}}, {}),
+        ({}, {"read_mode": "sync"}),
+    ],
+)
+def test_real_trials_are_drawn_only_beside_the_shipped_scenarios(base, settings):
+    real = next(row for row in REAL.rows() if row["policy"] == "zookeeper")
+    variants = [
+        replace(it, base=it.base | base, settings=it.settings | settings)
+        for it in SWEEP.variants
+        if it.label == real["label"]
+    ]
+    grids = [
+        replace(it, labels=(real["label"],)) for it in SWEEP.grids if real["label"] in it.labels
+    ]
+    sweep = replace(SWEEP, variants=variants, grids=grids)
+    rows = [coordinates(sweep, it, build_trial_scenario(sweep, it, 5), 5) for it in points(sweep)]
+    assert is_comparable(real, rows) is not bool(base or settings)
 
 
 def test_the_stored_comparison_has_each_sides_successful_writes_in_the_real_history():
