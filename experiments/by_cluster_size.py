@@ -38,10 +38,10 @@ from capray.addons.builtin_studies.differential.predictions import VERDICTS
 from capray.commands.terminal.stdout import print_table
 from capray.common.atomic_write import write_file
 from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
-from capray.plotting.data.configuration_styles import COLOURS
-from capray.plotting.data.curve_axes import NODES, CurveAxis, Tick
-from capray.plotting.data.curve_sides import lacks_majority
-from capray.plotting.data.curves import (
+from capray.plotting.curves.axes import NODES, CurveAxis, Tick
+from capray.plotting.curves.caption import name_real_servers
+from capray.plotting.curves.curves_svg import draw_curves_svg
+from capray.plotting.curves.panels import (
     CurveLine,
     CurvePoint,
     Curves,
@@ -51,13 +51,13 @@ from capray.plotting.data.curves import (
     build_panel,
     curves_as_csv,
 )
-from capray.plotting.data.plot_series import Estimate
-from capray.plotting.figures.interactive.style import LineStyle
-from capray.plotting.figures.static.curves_svg import draw_curves_svg
+from capray.plotting.curves.sides import lacks_majority
+from capray.plotting.drawing.configuration_styles import COLOURS
+from capray.plotting.drawing.style import LineStyle
 from capray.plotting.pages.plot_page import write_plot_page
-from capray.plotting.prose.curves_caption import name_real_servers
+from capray.plotting.points.plot_series import Estimate
 from capray.record.stored_records import find_real_results
-from capray.sweep.partition_side_sizes import side_sizes
+from capray.sweep.specification.partition_side_sizes import side_sizes
 from capray.sweep.stats import paired_difference
 
 TITLE = "Successful writes during a partition, by cluster size"

@@ -14,7 +14,7 @@ docs/real-servers.md says how to install the servers.
 """
 
 from capray.commands import differential
-from capray.commands.support.experiment_script_cli import main
+from capray.commands.support.scripts.experiment_script_cli import main
 
 FIXED = differential.FIXED
 

@@ -32,8 +32,8 @@ from capray.addons.builtin_studies.kafka_metrics import FATES, LOST, NO_ANSWER, 
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count, percent
 from capray.measures.readings import combine
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
-from capray.plotting.figures.static.message_outcomes_by_config import MessageOutcomes, draw_messages
+from capray.plotting.drawing.canvas import PAGE, render_responsive
+from capray.plotting.study_reports.message_outcomes_by_config import MessageOutcomes, draw_messages
 from capray.replica import SECOND
 from capray.sweep.study_framework.measured_vs_published import (
     group_by,

@@ -27,7 +27,7 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, run_sweep_script
-from capray.addons.builtin_studies.members_outcomes import (
+from capray.addons.builtin_studies.member_replacement.outcomes import (
     ADD,
     ORDERS,
     OUTCOMES,
@@ -39,7 +39,7 @@ from capray.addons.builtin_studies.members_outcomes import (
     read_pause,
     row_of,
 )
-from capray.addons.builtin_studies.members_report import (
+from capray.addons.builtin_studies.member_replacement.report import (
     QUESTION,
     figure,
     format_case_cell,

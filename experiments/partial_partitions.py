@@ -24,14 +24,14 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from capray import Answer, Grid, Page, Part, Study, Sweep, Variant, run_sweep_script
-from capray.addons.builtin_studies.partial_partition_outcomes import (
+from capray.addons.builtin_studies.partial_partition.outcomes import (
     COLUMNS,
     OutcomeCell,
     Shape,
     published_outcome,
     row_of,
 )
-from capray.addons.builtin_studies.partial_partition_report import (
+from capray.addons.builtin_studies.partial_partition.report import (
     DESK,
     PHONE,
     QUESTION,
@@ -41,7 +41,7 @@ from capray.addons.builtin_studies.partial_partition_report import (
     table_figure,
     tabulate_outcomes,
 )
-from capray.addons.builtin_studies.partial_partition_rules import (
+from capray.addons.builtin_studies.partial_partition.rules import (
     BOTH,
     CHECK_QUORUM,
     OMNI,

@@ -36,15 +36,15 @@ from capray.addons.builtin_studies.pbs.study import (
     study_of,
 )
 from capray.commands.reproduce import check_stored_batches
-from capray.commands.support.experiment_script_cli import (
+from capray.commands.support.options import command_line
+from capray.commands.support.scripts.experiment_script_cli import (
     add_result_options,
     engine_config_from_args,
     main,
     parser,
 )
-from capray.commands.support.options import command_line
-from capray.commands.support.script_axes import FIXED_BY_REPORT, refuse_changes
-from capray.commands.support.sweep_directory import SweepRequest, choose_directory
+from capray.commands.support.scripts.script_axes import FIXED_BY_REPORT, refuse_changes
+from capray.commands.support.sweeps.sweep_directory import SweepRequest, choose_directory
 from capray.commands.sweep_progress_and_report import Progress, print_plot_path
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.plotting.study_reports.page import as_plain_text, write_main_figure

@@ -23,13 +23,13 @@ from capray.common.atomic_write import write_file
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, join_names
 from capray.measures.readings import Kind, combine, mark_bound, read
-from capray.plotting.figures.static.cost_bars import CostRow, draw_cost_bars
+from capray.plotting.captions.mean_text import IN_SCRIPT
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.pages.stored_answer import digest_stamp
-from capray.plotting.prose.mean_text import IN_SCRIPT
+from capray.plotting.study_reports.cost_bars import CostRow, draw_cost_bars
 from capray.record.stored_records import find_real_results
-from capray.sweep.anomalous_trials import has_lost_writes
-from capray.sweep.selection import select_configurations
+from capray.sweep.notes.anomalous_trials import has_lost_writes
+from capray.sweep.specification.selection import select_configurations
 from capray.sweep.study_framework.trial_readings import number_of
 
 

@@ -46,7 +46,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray import Grid, Study, Sweep, Variant, run_sweep_script
-from capray.addons.builtin_studies.raft_answers import (
+from capray.addons.builtin_studies.raft.answers import (
     BROADCAST_MS,
     COLUMNS,
     LATENCY_MS,
@@ -57,7 +57,7 @@ from capray.addons.builtin_studies.raft_answers import (
     answers,
     row_of,
 )
-from capray.addons.builtin_studies.raft_report import page
+from capray.addons.builtin_studies.raft.report import page
 from capray.errors import invalid_value
 
 # An option of the script replaces each of these constants. `make_staged_variant` has the crash.

@@ -53,14 +53,14 @@ from msgspec.structs import replace
 from capray import Answer, Grid, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.policy_presets import ONE
 from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES, is_measured_scenario
-from capray.addons.builtin_studies.real_servers_data import (
+from capray.addons.builtin_studies.real_server_runs.data import (
     MEASUREMENTS,
     Spread,
     index_measurements,
     measured_servers,
 )
-from capray.addons.builtin_studies.real_servers_metrics import BESIDE, COLUMNS, row_of
-from capray.addons.builtin_studies.real_servers_report import AFTER_S, answer_of, page
+from capray.addons.builtin_studies.real_server_runs.metrics import BESIDE, COLUMNS, row_of
+from capray.addons.builtin_studies.real_server_runs.report import AFTER_S, answer_of, page
 from capray.common.plain_data import Row
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import is_ok

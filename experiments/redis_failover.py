@@ -37,8 +37,8 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 
 from capray import Grid, Study, Sweep, Variant, run_sweep_script
-from capray.addons.builtin_studies.redis_answers import BASELINE, WHERE, answers, plain_name
-from capray.addons.builtin_studies.redis_report import page
+from capray.addons.builtin_studies.redis.answers import BASELINE, WHERE, answers, plain_name
+from capray.addons.builtin_studies.redis.report import page
 from capray.errors import duration_us, invalid_value
 from capray.replica import SECOND
 from capray.sweep.study_framework.study import only_value

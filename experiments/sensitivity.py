@@ -18,18 +18,22 @@ import capray
 from capray.addons.builtin_studies.partition_sweep import SET_UPS
 from capray.common.theme import format_count, percent
 from capray.measures.readings import GROWTH_NOTE, read
-from capray.plotting.data.applicability import has_few_requests, stale_reads_apply
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.captions.mean_text import format_mean_count
+from capray.plotting.captions.unsettled_trials import (
+    can_grow,
+    describe_unsettled_trials,
+    mark_growth,
+)
+from capray.plotting.drawing.style import (
     apply_common_layout,
     assign_line_styles,
     hollow_marker,
 )
 from capray.plotting.pages.plot_page import write_plot_page
-from capray.plotting.prose.mean_text import format_mean_count
-from capray.plotting.prose.unsettled_trials import can_grow, describe_unsettled_trials, mark_growth
+from capray.plotting.points.applicability import has_few_requests, stale_reads_apply
 from capray.plotting.results_directory import store_custom_figures
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
-from capray.sweep.selection import select_configurations
+from capray.sweep.specification.selection import select_configurations
 from capray.sweep.study_framework.study import only_value
 
 NODES = 5

@@ -43,12 +43,12 @@ from msgspec.structs import replace
 from capray import Answer, Grid, Page, Study, Sweep, Variant, run_sweep_script
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES
-from capray.addons.builtin_studies.zookeeper_finding import (
+from capray.addons.builtin_studies.zookeeper.finding import (
     LEADER_SIDES,
     describe_detection,
     timeout_point_of,
 )
-from capray.addons.builtin_studies.zookeeper_metrics import (
+from capray.addons.builtin_studies.zookeeper.metrics import (
     LIMIT,
     MEASURED_CUT,
     MEASURED_PHASE,

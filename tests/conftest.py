@@ -198,7 +198,7 @@ def delay_live_reports() -> None:
     Otherwise, a sweep that happens to last half a second starts a second interpreter for its live
     report, which costs more than most sweeps here. test_live_page.py tests that process.
     """
-    from capray.commands.support import live_page
+    from capray.commands.support.sweeps import live_page
 
     if not os.environ.get("CAPRAY_FULL"):
         live_page.WAIT_S = 600

@@ -1,11 +1,11 @@
 """Draw the CAP plane, which plots the measured availability against the measured consistency.
 
 Each configuration has a small marker for the healthy network and a large numbered marker for the
-partition. `capray.plotting.data.cap_points` computes the positions (see also docs/measures.md).
+partition. `capray.plotting.points.cap_points` computes the positions (see also docs/measures.md).
 
 The figure has a fixed size, because overlaps between labels can only be avoided in pixel
 coordinates. A narrow version has a legend instead of labels. Only programs for released versions
-still draw it, because `capray.plotting.data.metric_paths` has replaced it.
+still draw it, because `capray.plotting.curves.trade_off.metric_paths` has replaced it.
 """
 
 from __future__ import annotations
@@ -17,25 +17,16 @@ import plotly.graph_objects as go
 
 from capray.common.plain_data import Row
 from capray.common.theme import LINES
-from capray.plotting.data.cap_points import CapPoint, estimate_cap_pair
-from capray.plotting.data.configuration_styles import assign_configuration_styles
-from capray.plotting.data.plot_series import (
-    healthy_rows,
-    labels,
-    main_size,
-    names_by_label,
-    partitioned_rows,
-    sizes,
-)
-from capray.plotting.figures.interactive import style
-from capray.plotting.figures.interactive.label_placement import (
+from capray.plotting.drawing import style
+from capray.plotting.drawing.configuration_styles import assign_configuration_styles
+from capray.plotting.drawing.label_placement import (
     Box,
     bounding_box,
     box_around,
     group_overlapping_marks,
     place_label,
 )
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     FAINT,
     GRID,
     INK,
@@ -51,6 +42,15 @@ from capray.plotting.figures.interactive.style import (
     page_layout,
     scatter,
     with_opacity,
+)
+from capray.plotting.points.cap_points import CapPoint, estimate_cap_pair
+from capray.plotting.points.plot_series import (
+    healthy_rows,
+    labels,
+    main_size,
+    names_by_label,
+    partitioned_rows,
+    sizes,
 )
 
 MARK = 21  # the diameter of a large marker, in pixels

@@ -17,7 +17,7 @@ from capray.plotting.results_directory import save_figures
 from capray.record.history_files import read_file
 from capray.record.record import Operation, Record
 from capray.scenario.stories.story import Story
-from capray.sweep.study_registry import STUDIES
+from capray.sweep.specification.study_registry import STUDIES
 
 __all__ = ["STUDIES"]
 CHECK_OPTIONS = (

@@ -8,8 +8,8 @@ from typing import Any
 from capray.commands.terminal.stdout import print_table
 from capray.common.plain_data import Row
 from capray.errors import show_us
-from capray.plotting.data.comparison_table import list_compared_values, pair_points
-from capray.plotting.prose.comparison import (
+from capray.plotting.comparison.comparison_table import list_compared_values, pair_points
+from capray.plotting.comparison.sentences import (
     NarratedComparison,
     count_differences,
     describe_comparison,

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from capray.addons.configs.entries import Section
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.parse_file import parse_files
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.parse_file import parse_files
 
 
 def parse_file(loader: Loader) -> list[Section]:

@@ -10,8 +10,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray._compat.variant_labels import with_coordinates
-from capray.addons.builtin_studies import raft_answers
-from capray.addons.builtin_studies.raft_answers import (
+from capray.addons.builtin_studies.raft import answers as raft_answers
+from capray.addons.builtin_studies.raft.answers import (
     BROADCAST_MS,
     COLUMNS,
     LATENCY_MS,

@@ -7,6 +7,7 @@ from typing import Any
 
 import plotly.graph_objects as go
 
+from capray.explaining.violation.record_violation import find_register_violation
 from capray.measures.checkers.linearizability.evidence import (
     NO_NAMES,
     Names,
@@ -17,8 +18,7 @@ from capray.measures.checkers.linearizability.evidence import (
     substitute_process_names,
 )
 from capray.measures.checkers.verdict import Evidence, end_of
-from capray.plotting.data.record_violation import find_register_violation
-from capray.plotting.figures.interactive.style import apply_common_layout, escape_for_plotly
+from capray.plotting.drawing.style import apply_common_layout, escape_for_plotly
 from capray.record.record import Operation, Record
 
 _LOOKS = {  # the legend text and the colour of each kind of operation

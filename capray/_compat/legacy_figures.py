@@ -16,7 +16,21 @@ from capray._compat.legacy_cap_plane import STILL, frame_of, plot_cap_plane
 from capray._compat.legacy_triangle_figure import triangle
 from capray.common.atomic_write import clear_links
 from capray.common.plain_data import Row
-from capray.plotting.data.plot_series import (
+from capray.explaining.trial.story_formatting import NarratedStory
+from capray.plotting.drawing.style import (
+    MenuChoice,
+    add_choice_menu,
+    escape_for_plotly,
+    format_figure_title,
+    format_trial_coverage,
+    page_layout,
+    show_value,
+)
+from capray.plotting.export.files import SCALE, to_static_dict, write_pictures
+from capray.plotting.figures.interactive.measure_vs_axis import plot_measures_vs_axis
+from capray.plotting.figures.interactive.sweep_figures import length_axis, plot_detail_figures
+from capray.plotting.pages.report_sections.labels_and_captions import MeasureColumn
+from capray.plotting.points.plot_series import (
     DEFAULT_DEADLINE_US,
     Estimate,
     Point,
@@ -27,21 +41,7 @@ from capray.plotting.data.plot_series import (
     normalize_rows,
     sort_rows,
 )
-from capray.plotting.figures.files import SCALE, to_static_dict, write_pictures
-from capray.plotting.figures.interactive.measure_vs_axis import plot_measures_vs_axis
-from capray.plotting.figures.interactive.style import (
-    MenuChoice,
-    add_choice_menu,
-    escape_for_plotly,
-    format_figure_title,
-    format_trial_coverage,
-    page_layout,
-    show_value,
-)
-from capray.plotting.figures.interactive.sweep_figures import length_axis, plot_detail_figures
-from capray.plotting.figures.interactive.timeline import timeline
-from capray.plotting.pages.labels_and_captions import MeasureColumn
-from capray.plotting.prose.story_formatting import NarratedStory
+from capray.plotting.single_trial.timeline import timeline
 from capray.record.record import Record
 
 __all__ = ["SCALE", "to_static_dict", "triangle"]

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from capray.common.theme import LIGHT
-from capray.plotting.data.summary_by_database import HEADINGS, PartitionSummary
-from capray.plotting.figures.static.headline_dots import GAP, NARROW, WIDE, DotsDrawing
-from capray.plotting.prose.headline import format_partition_duration, headline
+from capray.plotting.headline_figure.dots import GAP, NARROW, WIDE, DotsDrawing
+from capray.plotting.headline_figure.sentences import format_partition_duration, headline
+from capray.plotting.headline_figure.summary_by_database import HEADINGS, PartitionSummary
 
 FEW = 4  # configurations on the first screen of a phone
 TITLE_WITHOUT_PARTITION = "Outcomes of requests"

@@ -7,8 +7,8 @@ from typing import Any
 
 from capray.addons.builtin_studies.partition_sweep import GRIDS, NOTES, VARIANTS, _script
 from capray.addons.builtin_studies.policy_presets import ONE, QUORUM
-from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Variant
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 
 LEVEL = {"ONE": ONE, "QUORUM": QUORUM}
 SETTINGS = {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.plotting.prose.trial import TrialSummary, _count_anomalies
+from capray.explaining.trial.summary import TrialSummary, _count_anomalies
 
 
 # ---- linearizability -----------------------------------------------------------------------------

@@ -15,17 +15,7 @@ import plotly.graph_objects as go
 
 from capray.common.plain_data import Row
 from capray.common.theme import percent
-from capray.plotting.data.cap_points import LARGEST, estimate_cap_point
-from capray.plotting.data.plot_series import (
-    by_seed,
-    estimate,
-    first_measured_column,
-    main_size,
-    names_by_label,
-    partitioned_rows,
-    result_by_label,
-)
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     FAINT,
     INK,
     LineStyle,
@@ -37,6 +27,16 @@ from capray.plotting.figures.interactive.style import (
     make_line_shape,
     page_layout,
     scatter,
+)
+from capray.plotting.points.cap_points import LARGEST, estimate_cap_point
+from capray.plotting.points.plot_series import (
+    by_seed,
+    estimate,
+    first_measured_column,
+    main_size,
+    names_by_label,
+    partitioned_rows,
+    result_by_label,
 )
 
 HEIGHT = 3**0.5 / 2

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from capray.addons.builtin_studies.zookeeper_metrics import TITLES
+from capray.addons.builtin_studies.zookeeper.metrics import TITLES
 from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.sweep.study_framework.measured_vs_published import Answer
 

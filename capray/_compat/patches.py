@@ -59,7 +59,7 @@ def restore_duration_section(module: ModuleType) -> None:
         partitions = [summary for (size, _), summary in self.cuts.items() if size == nodes]
         if len(partitions) < 2:
             return ""
-        draw = import_module("capray.plotting.figures.static.by_duration").draw_duration_panels
+        draw = import_module("capray.plotting.headline_figure.by_duration").draw_duration_panels
         return (
             "<section id=longer><h2>Results by partition duration</h2>"
             f"<div class=panels id=panels>{''.join(draw(partitions))}</div></section>"
@@ -120,6 +120,6 @@ PATCHES = {
     **dict.fromkeys(RENAMED_ARGUMENTS, accept_old_arguments),
     **dict.fromkeys(OLD_STUDY_OPTIONS, restore_study),
     "capray.common.theme": restore_display_name_tables,
-    "capray.plotting.pages.first_screen": restore_duration_section,
+    "capray.plotting.pages.report_sections.first_screen": restore_duration_section,
     "capray.measures.definition": accept_both_definition_orders,
 }

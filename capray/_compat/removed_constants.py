@@ -88,13 +88,13 @@ VALUES: dict[str, dict[str, object]] = {
             "quiet_us",
         )
     },
-    "capray.commands.support.narrate_story": {"FEW": 60},
-    "capray.commands.terminal.trial_text": {
+    "capray.commands.support.trials.narrate_story": {"FEW": 60},
+    "capray.commands.terminal.run_output.trial_text": {
         "PRIMARY_POLICIES": ("redis", "postgres", "patroni", "mongodb", "mysql")
     },
     "capray.commands.terminal.nine_database_table": {"SIDE": 5, "NO_LOSS": "none"},
     "capray.commands.terminal.wrap_and_progress": {"LONGEST": 100, "WIPE": "\r\033[K"},
-    "capray.commands.terminal.single_trial_table": {
+    "capray.commands.terminal.run_output.single_trial_table": {
         "LONG_US": 1_000_000,
         "MORE": "{page}  All: --all",
         "NO_BREAK": "\xa0",
@@ -139,7 +139,7 @@ VALUES: dict[str, dict[str, object]] = {
         }
     },
     "capray.addons.play.site.story_events": {"MANY": 60},
-    "capray.policies.cassandra.reads": {
+    "capray.policies.cassandra.coordinator.reads": {
         "READ_TIMEOUT": 0,
         "SPECULATE": 1,
         "REPAIR_TIMEOUT": 2,
@@ -147,8 +147,8 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.policies.cassandra.replica": {"NEVER": 1 << 62},
     "capray.policies.cassandra.shared_node_state": {"NEVER": 1 << 62},
-    "capray.policies.cassandra.snitch": {"UNSET": 1 << 62},
-    "capray.policies.cassandra.writes": {"WRITE_TIMEOUT": 3},
+    "capray.policies.cassandra.coordinator.snitch": {"UNSET": 1 << 62},
+    "capray.policies.cassandra.coordinator.writes": {"WRITE_TIMEOUT": 3},
     "capray.policies.common.sql_driver": {
         "SYN_RETRY_US": 1_000_000,
         "FOREVER": 1 << 62,
@@ -201,7 +201,7 @@ VALUES: dict[str, dict[str, object]] = {
         "TRANSACTIONS": "these are transactions (Jepsen's append and wr), and no built-in model judges them: Jepsen's Elle does"
     },
     "capray.plotting.data": {"TRIAL_BYTES": 4_000_000},
-    "capray.plotting.pages.labels_and_captions": {
+    "capray.plotting.pages.report_sections.labels_and_captions": {
         "NEARLY": 0.03,
         "MISFITS": 0.2,
         "SIDES": ("minority", "majority"),
@@ -221,14 +221,14 @@ VALUES: dict[str, dict[str, object]] = {
         "ENDED": {"partition": "healed", "crash-process": "up again", "crash-host": "up again"},
         "ACROSS": 2.7,
     },
-    "capray.plotting.figures.static.by_duration": {"LABEL": 34.0},
-    "capray.plotting.figures.static.headline_dots": {
+    "capray.plotting.headline_figure.by_duration": {"LABEL": 34.0},
+    "capray.plotting.headline_figure.dots": {
         "NO_BREAK": "\xa0",
         "HALF": 50,
         "TWO": "Some were told something out of date",
         "ONE": "One truth, but some got no answer",
     },
-    "capray.plotting.figures.static.request_strips": {
+    "capray.plotting.single_trial.request_strips": {
         "DOWN": {"crash-process": "down", "crash-host": "down", "pause": "stands still"}
     },
     "capray.plotting.figures.interactive.sweep_figures": {
@@ -246,8 +246,11 @@ VALUES: dict[str, dict[str, object]] = {
         )
     },
     "capray.policies.postgres.repmgr": {"PING_US": 2_000_000},
-    "capray.plotting.prose.headline": {"PARTS": {2: " in two", 3: " in three"}, "NONE": 0.02},
-    "capray.plotting.pages.first_screen": {
+    "capray.plotting.headline_figure.sentences": {
+        "PARTS": {2: " in two", 3: " in three"},
+        "NONE": 0.02,
+    },
+    "capray.plotting.pages.report_sections.first_screen": {
         "DOTS_HEADING": "<h2>Outcomes of the requests in one partition</h2>",
         "OTHERS": "<details class=fold><summary>The other configurations</summary>{others}</details>",
         "LONGER": (
@@ -261,22 +264,22 @@ VALUES: dict[str, dict[str, object]] = {
     },
     "capray.sweep.compare": _DIRECTIONS,
     "capray.sweep.comparison.point_differences": _DIRECTIONS,
-    "capray.plotting.prose.comparison": {"NOBODY": 0.02},
+    "capray.plotting.comparison.sentences": {"NOBODY": 0.02},
     "capray.plotting.pages.sweep_page": {
         "USUAL": "What each policy gives up while the network is cut"
     },
-    "capray.plotting.pages.trial_section": {
+    "capray.plotting.pages.report_sections.trial_section": {
         "NOT_LINEARIZABLE": ", and why it was not linearizable",
         "NOT_ONE_TRUTH": ", and why no single copy could have answered so",
     },
-    "capray.plotting.prose.policy_explanations": {"MINUTE_US": 60000000},
-    "capray.plotting.data.plot_series": {"MINUTE_US": 60_000_000, "SHOWN_US": 20_000_000},
+    "capray.plotting.headline_figure.policy_explanations": {"MINUTE_US": 60000000},
+    "capray.plotting.points.plot_series": {"MINUTE_US": 60_000_000, "SHOWN_US": 20_000_000},
     "capray.report.study": {"SHORT_LEGEND": 1000},
-    "capray.plotting.pages.theory_section": {
+    "capray.plotting.pages.report_sections.theory_section": {
         "HEADING": "What theory expects, and what was measured",
         "MOST_OPEN": 4,
     },
-    "capray.plotting.prose.trial": {
+    "capray.explaining.trial.summary": {
         "MOST_GROUPS": 4,
         "TOLD": {
             "stale": "was told something out of date{}",
@@ -426,7 +429,7 @@ VALUES: dict[str, dict[str, object]] = {
             ("leader_cut", False): {"serves": 10.5},
         },
     },
-    "capray.commands.terminal.story_summary": {
+    "capray.commands.terminal.run_output.story_summary": {
         "UNANSWERED": {"refused": "is rejected", "no answer": "gets no successful response"},
         "OUTCOME_TERMS": {"refused": "rejected", "and lost": "later lost", "out of date": "stale"},
     },
@@ -444,7 +447,7 @@ VALUES: dict[str, dict[str, object]] = {
             "pacelc": "capray.addons.builtin_studies.pacelc",
         }
     },
-    "capray.sweep.adaptive_seeds": {
+    "capray.sweep.running.adaptive_seeds": {
         "USUAL": ("availability", "stale_share_during", "failover_write_us")
     },
     "capray.sweep.grid": {
@@ -454,7 +457,7 @@ VALUES: dict[str, dict[str, object]] = {
             "partial": "capray.studies.partial.trials",
         }
     },
-    "capray.sweep.provenance": {
+    "capray.sweep.validity.provenance": {
         "DECIDING": (
             *("record", "replica", "policies", "scenario", "simulation", "checkers", "measures"),
             *("guarantees", "sweep", "studies"),

@@ -28,6 +28,9 @@ from capray.commands.support.split_history import SplitHistoryDetector
 from capray.commands.terminal.check_output import as_json, format_proof, print_answer
 from capray.common.text_files import read_text
 from capray.errors import InputError, invalid_value
+from capray.explaining.violation.append_only_log import narrate_log_violation
+from capray.explaining.violation.isolation import narrate_isolation_violation
+from capray.explaining.violation.linearizability import NarratedRequest, narrate_violation
 from capray.measures.checkers.append_only_logs import ONE_LOG
 from capray.measures.checkers.check import (
     CONSISTENCIES,
@@ -65,9 +68,6 @@ from capray.measures.checkers.transactions import LEVELS, isolation
 from capray.measures.checkers.transactions.level_names import translate_level_name
 from capray.measures.checkers.transactions.micro_ops import BadStep
 from capray.measures.checkers.verdict import GARBAGE_READ, Evidence, Verdict
-from capray.plotting.prose.isolation_violation import narrate_isolation_violation
-from capray.plotting.prose.log_violation import narrate_log_violation
-from capray.plotting.prose.violation import NarratedRequest, narrate_violation
 from capray.record.history_files import HistoryFile, read_file, read_merged_history
 from capray.record.importers.column_mapping import parse_columns
 from capray.record.importers.operation_aliases import normalize_operation_names, rename_for_model
@@ -230,7 +230,7 @@ def _check_each(
         if checked.anomalies is None:
             logs.take(name, ops, checked.evidence)
         if figure is not None and violation is not None:
-            from capray.plotting.figures.violation import write_violation_figure
+            from capray.plotting.single_trial.violation import write_violation_figure
 
             write_violation_figure(
                 violation, " ".join(Path(file).name for file in group), len(ops), Path(figure)

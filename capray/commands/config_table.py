@@ -9,11 +9,11 @@ import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from capray.addons.configs import describe
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, build_fault_table
-from capray.addons.configs.fault_trials import FaultRow, with_worst_lengths
-from capray.addons.configs.requirements import unmodelled_keys
+from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults.fault_table import FaultTable, build_fault_table
+from capray.addons.configs.table_of_faults.fault_trials import FaultRow, with_worst_lengths
+from capray.addons.configs.table_of_faults.requirements import unmodelled_keys
 from capray.commands.run import RunRequest
 from capray.commands.terminal.config_snippet import format_bullets, format_snippet
 from capray.commands.terminal.wrap_and_progress import (
@@ -32,7 +32,7 @@ from capray.errors import TrialsFailed, invalid_value
 from capray.ray_actors.engines.engine import REAL, Engine
 
 if TYPE_CHECKING:
-    from capray.addons.configs.real_faults import RealFaultTable
+    from capray.addons.configs.table_of_faults.real_faults import RealFaultTable
 
 PAGE = "config.html"
 WIDTH = 100
@@ -61,7 +61,7 @@ def run_fault_table(
     table, real = _run_faults(request, config, raw, with_advice)
     violations = table.violations(constraints) + (real.violations(constraints) if real else [])
     if out is not None:
-        from capray.addons.configs.page import render_page
+        from capray.addons.configs.table_of_faults.page import render_page
 
         out.mkdir(parents=True, exist_ok=True)
         replace_generated_file(out / PAGE, render_page(config, table, violations, real))
@@ -96,7 +96,7 @@ def _run_faults(
     if request.where.engine != REAL:
         with Engine(request.where, "config") as engine:
             return build(engine), None
-    from capray.addons.configs.real_faults import RealFaultRun
+    from capray.addons.configs.table_of_faults.real_faults import RealFaultRun
 
     real = RealFaultRun(raw, config, request.seed, request.where, request.out, _show_progress)
     return build(real.runner.engine), real.run()

@@ -22,10 +22,10 @@ from capray.addons.builtin_studies.differential.predictions import (
     summarize_verdicts,
 )
 from capray.addons.builtin_studies.differential.schedules import SETTINGS, build_sweep
-from capray.commands.support.experiment_script_cli import parser as script_parser
 from capray.commands.support.options import command_line
-from capray.commands.support.script_axes import FIXED_BY_REPORT, refuse_changes
-from capray.commands.support.sweep_axes import split_at_commas
+from capray.commands.support.scripts.experiment_script_cli import parser as script_parser
+from capray.commands.support.scripts.script_axes import FIXED_BY_REPORT, refuse_changes
+from capray.commands.support.sweeps.sweep_axes import split_at_commas
 from capray.commands.sweep_progress_and_report import RealProgress
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import print_wrapped
@@ -45,9 +45,9 @@ from capray.ray_actors.engines.engine import (
 from capray.record.stored_records import is_real
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.running.trial_replay import scenario_toml
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.study import select_names
-from capray.sweep.trial_replay import scenario_toml
 
 MOST_SCHEDULES = 1000  # Real trials of so many schedules of one database take about ten hours.
 PLOT, DISAGREEMENTS = "plot.svg", "disagreements"

@@ -13,13 +13,13 @@ from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray.commands.support.experiment_script_cli import TYPED_COMMAND, main
-from capray.commands.support.script_runner import parse_study_options, run_parsed_study
+from capray.commands.support.scripts.experiment_script_cli import TYPED_COMMAND, main
+from capray.commands.support.scripts.script_runner import parse_study_options, run_parsed_study
 from capray.errors import invalid_value, unknown_name
 from capray.sweep.grid import Sweep
+from capray.sweep.specification.study_registry import import_study_module
 from capray.sweep.study_framework.scripts import import_name_of_study, is_script, scripts
 from capray.sweep.study_framework.study import Study, study_named
-from capray.sweep.study_registry import import_study_module
 
 # The experiments that answer capray's basic questions. Lists of experiments begin with them.
 MAIN = ("cap_tradeoff", "by_partition_duration", "by_cluster_size", "two_nodes", "cassandra_repair")

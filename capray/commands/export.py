@@ -19,9 +19,9 @@ from capray.record.shiviz import format_shiviz_log
 from capray.record.stored_records import is_real, load_record
 from capray.scenario.scenario import Scenario
 from capray.scenario.validation import MAX_US
-from capray.sweep.import_runs import FOLDER, read_record_of_run, runs_listed_in_manifest
 from capray.sweep.results import Results
-from capray.sweep.trial_replay import replay, scenario_of_row
+from capray.sweep.running.trial_replay import replay, scenario_of_row
+from capray.sweep.storage.import_runs import FOLDER, read_record_of_run, runs_listed_in_manifest
 
 MOST_KEYS = 5
 

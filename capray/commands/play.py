@@ -65,7 +65,7 @@ def play(
     from capray.addons.play.player_page import render_player_page
     from capray.addons.play.site.incidents import incidents, story_file
     from capray.commands.support.policy_file import resolve_policy_file
-    from capray.commands.support.trial_options import policy_named_by
+    from capray.commands.support.trials.trial_options import policy_named_by
 
     require_writable(page=page)
     overrides = {"nodes": nodes, "seed": seed, "link": link}

@@ -29,37 +29,37 @@ from capray.commands.terminal.rerun_differences import print_differences
 from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value, quote
 from capray.ray_actors.engines.engine import EngineConfig
-from capray.ray_actors.user_files.changed_files import find_changed_files
-from capray.ray_actors.user_files.source_notes import temporary_results
 from capray.record.stored_records import is_real
-from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, points, sweep_from_manifest
-from capray.sweep.provenance import (
-    METRICS_REVISION,
-    MODELS_REVISION,
-    build_provenance,
-)
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
 from capray.sweep.run import build_sweep_manifest, rerun_row, run_sweep
+from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.trial_replay import scenario_of_row
 from capray.sweep.validity.corrections import (
     CURRENT_REVISIONS,
     describe_corrections,
     find_corrections,
     revisions_of,
 )
+from capray.sweep.validity.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.validity.matching import describe_changed_trials, describe_spec_change
+from capray.sweep.validity.provenance import (
+    METRICS_REVISION,
+    MODELS_REVISION,
+    build_provenance,
+)
 from capray.sweep.validity.row_comparison import (
     compare_with_rerun,
     differs_in_last_digits,
     has_custom_metrics,
     note_last_digits,
 )
+from capray.user_files.changed_files import find_changed_files
+from capray.user_files.source_notes import temporary_results
 
 if TYPE_CHECKING:
     from capray.addons.builtin_studies.pbs.study import Study as PbsStudy
-    from capray.commands.support.answer_check import AnswerChange
+    from capray.commands.support.scripts.answer_check import AnswerChange
     from capray.plotting.pages.stored_answer import ScriptAnswer
 
 MOST_SHOWN = 100  # the most differences that --json lists
@@ -120,7 +120,7 @@ def _check_answer(
     """Return how a script's answer for the stored trials differs from the stored answer."""
     if compute_answer is None:
         return None
-    from capray.commands.support.answer_check import find_answer_change
+    from capray.commands.support.scripts.answer_check import find_answer_change
     from capray.plotting.pages.stored_answer import load_script_answer
 
     results = Results(directory)
@@ -336,7 +336,7 @@ def rerun(
     if manifest["kind"] == "run":
         yield [_rerun_single_trial(manifest, engine, address)]
     elif manifest["kind"] == "recorded":
-        from capray.sweep.import_runs import remeasure_runs
+        from capray.sweep.storage.import_runs import remeasure_runs
 
         yield remeasure_runs(manifest, directory)
     elif manifest["kind"] == "pbs":

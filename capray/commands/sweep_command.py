@@ -1,7 +1,7 @@
 """`capray sweep`: declare the command's options and start the sweep.
 
 The scripts under experiments/ build their own options from this signature
-(`commands/support/experiment_script_cli.py`). `sweep_progress_and_report.py` runs the sweep and
+(`commands/support/scripts/experiment_script_cli.py`). `sweep_progress_and_report.py` runs the sweep and
 shows its progress. The command imports that module only when it runs, so that `capray --help`
 starts quickly.
 """
@@ -23,8 +23,8 @@ from capray.commands.support.options import command_line
 from capray.errors import ClusterSizeWarning, print_note, refused_because, warn_input
 
 if TYPE_CHECKING:
-    from capray.commands.support.sweep_axes import SweepAxes
-    from capray.commands.support.sweep_changes import SweepChanges
+    from capray.commands.support.sweeps.sweep_axes import SweepAxes
+    from capray.commands.support.sweeps.sweep_changes import SweepChanges
     from capray.ray_actors.engines.engine import EngineConfig
     from capray.sweep.grid import Sweep
 
@@ -80,9 +80,9 @@ def sweep(
     and AP, run `capray experiment cap_tradeoff --policy ca,cp,ap`. An interrupted sweep resumes
     when you run the same command again.
     """
-    from capray.commands.support import sweep_options
-    from capray.commands.support.sweep_axes import is_cap_class, parse_sweep_axes
-    from capray.commands.support.sweep_changes import SweepChanges
+    from capray.commands.support.sweeps import sweep_options
+    from capray.commands.support.sweeps.sweep_axes import is_cap_class, parse_sweep_axes
+    from capray.commands.support.sweeps.sweep_changes import SweepChanges
     from capray.commands.sweep_progress_and_report import ExtraOutput, sweep_and_report
 
     axes = parse_sweep_axes(policy, durations, nodes)
@@ -119,7 +119,7 @@ class ChosenTrials(NamedTuple):
 
     def build(self, is_real: bool) -> Sweep:
         """Return the sweep of these trials. Raises InputError for an invalid option."""
-        from capray.commands.support.sweep_changes import apply_sweep_changes
+        from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
         from capray.sweep.grid import add_metrics_and_axes_to_sweep, apply_seed_stopping_options
 
         source = self.spec, self.config, self.scale, self.seeds, self.axes
@@ -130,9 +130,9 @@ class ChosenTrials(NamedTuple):
 
     def place(self, engine: str, out: Path | None, fresh: bool, check: bool) -> tuple[Sweep, Path]:
         """Return the sweep of these trials and its results directory."""
-        from capray.commands.support.sweep_axes import SweepAxes
-        from capray.commands.support.sweep_changes import SweepChanges
-        from capray.commands.support.sweep_directory import SweepRequest, place_sweep
+        from capray.commands.support.sweeps.sweep_axes import SweepAxes
+        from capray.commands.support.sweeps.sweep_changes import SweepChanges
+        from capray.commands.support.sweeps.sweep_directory import SweepRequest, place_sweep
 
         is_real = engine == "real"
         unset = SweepAxes((), (), ()), SweepChanges(set=[], grid=[])
@@ -173,7 +173,7 @@ def _load_sweep(
 ) -> Sweep:
     """Return the sweep of a specification file and of `--config`, or else the built-in sweep."""
     from capray.commands.support.options import drop_unset_options
-    from capray.commands.support.sweep_axes import (
+    from capray.commands.support.sweeps.sweep_axes import (
         fit_to_zones,
         is_zone_axis,
         replace_axes,
@@ -182,7 +182,7 @@ def _load_sweep(
     from capray.scenario.toml_format import read_toml
     from capray.scenario.zones import parse_zones
     from capray.sweep.grid import sweep_from_dict
-    from capray.sweep.selection import select_configurations
+    from capray.sweep.specification.selection import select_configurations
 
     if spec is None and not config:
         # This import executes a script in experiments/, which no other sweep may depend on.
@@ -201,7 +201,7 @@ def _load_sweep(
         warn_input(f"--scale {scale} has no effect, because it applies only to the built-in sweep")
     raw = replace_axes(read_toml(spec) if spec else {}, axes)
     if config:
-        from capray.commands.support.config_options import sweep_from_config
+        from capray.commands.support.trials.config_options import sweep_from_config
 
         varies_zones = any(is_zone_axis(axis.partition("=")[0]) for axis in grid)
         raw = sweep_from_config(config, raw, parse_zones(zones), varies_zones, is_real)

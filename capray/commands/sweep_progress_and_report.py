@@ -15,20 +15,26 @@ from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from capray.commands.support.live_page import LivePage, show_page
+from capray.commands.support.sweeps.live_page import LivePage, show_page
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.common.this_machine import can_poll_pipes
 from capray.errors import InputError, warn_input
 from capray.ray_actors.engines.engine import EngineConfig
-from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
-from capray.sweep.progress import ProgressLine
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
-from capray.sweep.study_registry import load_study
-from capray.sweep.trial_locations import describe_where_trials_ran, summarize_where_trials_ran
+from capray.sweep.running.progress import ProgressLine
+from capray.sweep.running.trial_locations import (
+    describe_where_trials_ran,
+    summarize_where_trials_ran,
+)
+from capray.sweep.specification.study_registry import load_study
+from capray.sweep.validity.extend_seeds import (
+    keep_stored_fixed_seed_count,
+    reuse_trials_of_fewer_seeds,
+)
 from capray.version import VERSION
 
 if TYPE_CHECKING:
@@ -323,15 +329,15 @@ def _print_findings(
     sweep: Sweep, directory: Path, rows: LazyRows, as_json: bool, in_detail: bool
 ) -> None:
     """Print the script's own answer, and the general summary unless its own table replaces it."""
-    from capray.commands.terminal.point_summary import print_sweep_summary
     from capray.commands.terminal.script_answer import (
         print_conditions_of_answer,
         print_own_answer,
         print_own_table,
     )
+    from capray.commands.terminal.sweep_summary import print_sweep_summary
+    from capray.explaining.trial.placements import describe_sweep_placements
     from capray.plotting.pages.stored_answer import load_script_answer
     from capray.plotting.pages.sweep_page import load_report_rows, summarize_default_partition
-    from capray.plotting.placements import describe_sweep_placements
 
     manifest = Results(directory).manifest()
     own = load_script_answer(directory, manifest)

@@ -18,17 +18,16 @@ from capray.common.atomic_write import (
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT, join_names
 from capray.errors import InputError, invalid_value, require_writable, unknown_name, warn_input
-from capray.plotting.data.correction_notes import note_corrections
-from capray.plotting.data.curve_axes import CONFIGURATION, dimension_name, line_label, select_trials
-from capray.plotting.data.curve_dimensions import RESULT, find_dimensions
-from capray.plotting.data.curve_points import STATISTICS
-from capray.plotting.data.curve_results import (
-    PlottedResult,
-    combine_results,
-    rows_for_plotting,
-    separate_configurations,
+from capray.plotting.curves.axes import CONFIGURATION, dimension_name, line_label, select_trials
+from capray.plotting.curves.correction_notes import note_corrections
+from capray.plotting.curves.curves_plotly import plot_curves_figure
+from capray.plotting.curves.curves_svg import (
+    LEAST_WIDTH,
+    WIDE,
+    draw_curves_svg,
+    fit_to_height,
 )
-from capray.plotting.data.curves import (
+from capray.plotting.curves.panels import (
     AVAILABILITY,
     Curves,
     Metric,
@@ -39,9 +38,17 @@ from capray.plotting.data.curves import (
     title_for,
     with_all_clients,
 )
-from capray.plotting.data.metric_paths import MetricPaths, build_metric_paths
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.figures.files import (
+from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
+from capray.plotting.curves.several_results import (
+    PlottedResult,
+    combine_results,
+    rows_for_plotting,
+    separate_configurations,
+)
+from capray.plotting.curves.trade_off.metric_paths import MetricPaths, build_metric_paths
+from capray.plotting.curves.trade_off.paths_plotly import plot_metric_paths
+from capray.plotting.drawing.restylable import build_restylable_figure
+from capray.plotting.export.files import (
     POINT,
     PictureFormat,
     apply_picture_format,
@@ -49,21 +56,18 @@ from capray.plotting.figures.files import (
     resolve_file_format,
     write_pictures,
 )
-from capray.plotting.figures.interactive.curves_plot import plot_curves_figure
-from capray.plotting.figures.interactive.paths_plot import plot_metric_paths
-from capray.plotting.figures.interactive.plotly_sheet import plot_curves_as_drawn
-from capray.plotting.figures.interactive.restylable import build_restylable_figure
-from capray.plotting.figures.paper_fit import draw_curves_for_paper
-from capray.plotting.figures.result_files import refuse_file_of_results, write_numbers_beside
-from capray.plotting.figures.static.curves_svg import (
-    LEAST_WIDTH,
-    WIDE,
-    draw_curves_svg,
-    fit_to_height,
+from capray.plotting.export.paper_fit import draw_curves_for_paper
+from capray.plotting.export.plot_arguments import (
+    PlotArguments,
+    load_plot_arguments,
+    store_plot_arguments,
 )
+from capray.plotting.export.result_files import refuse_file_of_results, write_numbers_beside
 from capray.plotting.pages.curves_html import curves_as_page
 from capray.plotting.pages.plot_page import PLOT_PAGE
-from capray.plotting.plot_arguments import PlotArguments, load_plot_arguments, store_plot_arguments
+from capray.plotting.points.curve_dimensions import RESULT, find_dimensions
+from capray.plotting.points.curve_points import STATISTICS
+from capray.plotting.points.plot_series import normalize_rows
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.storage.rows import results_directory

@@ -13,11 +13,22 @@ from capray.common.atomic_write import clear_links, write_file
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT, join_names
 from capray.errors import InputError, duration_us, invalid_value, show_us, warn_unitless_duration
+from capray.plotting.curves.axes import line_label, select_trials
+from capray.plotting.curves.curves_svg import LEAST_WIDTH, WIDE
+from capray.plotting.curves.several_results import rows_for_plotting
 from capray.plotting.curves_file import as_list, is_from_run_sweep, require_figure_format
-from capray.plotting.data.curve_axes import line_label, select_trials
-from capray.plotting.data.curve_results import rows_for_plotting
-from capray.plotting.data.plot_series import names_by_label
-from capray.plotting.data.time_curves import (
+from capray.plotting.drawing.restylable import build_restylable_figure
+from capray.plotting.export.files import (
+    POINT,
+    PictureFormat,
+    apply_picture_format,
+    require_picture_options,
+    write_pictures,
+)
+from capray.plotting.export.result_files import write_numbers_beside
+from capray.plotting.over_time import records_plotly as of_records
+from capray.plotting.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.plotting.over_time.time_curves import (
     TIME_TITLE,
     TimeCurves,
     build_time_curves,
@@ -26,29 +37,21 @@ from capray.plotting.data.time_curves import (
     select_longest_partitions,
     time_curves_as_csv,
 )
-from capray.plotting.figures.files import (
-    POINT,
-    PictureFormat,
-    apply_picture_format,
-    require_picture_options,
-    write_pictures,
-)
-from capray.plotting.figures.interactive import over_time as of_records
-from capray.plotting.figures.interactive.restylable import build_restylable_figure
-from capray.plotting.figures.interactive.time_plot import plot_time_curves
-from capray.plotting.figures.result_files import write_numbers_beside
-from capray.plotting.figures.static.curves_svg import LEAST_WIDTH, WIDE
-from capray.plotting.figures.static.time_svg import draw_time_svg
+from capray.plotting.over_time.time_plotly import plot_time_curves
+from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.plotting.pages.html import figure_page_text
-from capray.plotting.pages.over_time_section import time_plot_as_html, with_size_menu
+from capray.plotting.pages.report_sections.over_time_section import (
+    time_plot_as_html,
+    with_size_menu,
+)
 from capray.plotting.pages.sweep_page import load_report_rows
-from capray.plotting.prose.time_caption import describe_time_curves, note_outdated_counts
+from capray.plotting.points.plot_series import names_by_label
 from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
+from capray.sweep.running.trial_replay import replay, scenario_of_row
+from capray.sweep.running.window_counts import add_window_counts
 from capray.sweep.storage.rows import results_directory
-from capray.sweep.trial_replay import replay, scenario_of_row
-from capray.sweep.window_counts import add_window_counts
 
 NamedRecords = Mapping[str, Record | Iterable[Record]]
 StoredResults = str | Path | Results | LazyRows

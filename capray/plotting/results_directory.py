@@ -2,7 +2,7 @@
 
 `capray report`, every command that writes results, and `capray.write_report` use this module. It
 chooses the kind of page for the directory, replays the trials that the page shows in detail, and
-stores a script's own figures. The figures themselves are drawn in `figures/`.
+stores a script's own figures.
 """
 
 from __future__ import annotations
@@ -25,18 +25,18 @@ from capray.common.atomic_write import (
 )
 from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value, warn_input
-from capray.plotting.data.curve_axes import arrange_trials
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.data.summary_by_database import default_size_and_duration
-from capray.plotting.fault_caveats import (
+from capray.explaining.trial.fault_caveats import (
     describe_lasting_effects,
     extract_fault_details,
     fault_notes,
 )
+from capray.explaining.trial.placements import placement_notes
+from capray.plotting.curves.axes import arrange_trials
+from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
 from capray.plotting.pages.html import LESSON
 from capray.plotting.pages.run_page import write_run
-from capray.plotting.parallel_replays import replay_in_parallel
-from capray.plotting.placements import placement_notes
+from capray.plotting.points.plot_series import normalize_rows
+from capray.plotting.single_trial.parallel_replays import replay_in_parallel
 from capray.plotting.study_reports.page import write_study_report
 from capray.policies.display_names import database_name
 from capray.record.record import Record
@@ -45,17 +45,17 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.grid import variant_display_names
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.run import message_trace_window
+from capray.sweep.running.trial_replay import replay, scenario_of_row
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.old_files import record_exports
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.study_framework.measured_vs_published import as_csv
 from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
-from capray.sweep.trial_replay import replay, scenario_of_row
 
 if TYPE_CHECKING:
+    from capray.plotting.curves.panels import Curves
     from capray.plotting.curves_file import StoredPlot
-    from capray.plotting.data.curves import Curves
-    from capray.plotting.figures.files import PictureFormat
+    from capray.plotting.export.files import PictureFormat
 
 ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
 PLACE = ("label", "nodes", "duration")  # the columns that identify a grid point
@@ -151,7 +151,7 @@ def draw_study(found: StudyResults, directory: Path) -> Path:
     The report includes a timeline of each configuration if the study's page asks for trials and
     there are at most `FEW` configurations.
     """
-    from capray.plotting.pages.trial_section import trial_section
+    from capray.plotting.pages.report_sections.trial_section import trial_section
 
     few = found.page.trials and len(found.manifest["spec"]["variants"]) <= FEW
     trials = replay_featured_trials(found.manifest, found.rows) if few else []
@@ -200,9 +200,9 @@ def save_figures(
         >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
         True
     """
-    from capray.plotting.data.curves import curves_as_csv
-    from capray.plotting.figures import files
-    from capray.plotting.figures.paper_fit import adapt_for_paper, describe_needed_widths
+    from capray.plotting.curves.panels import curves_as_csv
+    from capray.plotting.export import files
+    from capray.plotting.export.paper_fit import adapt_for_paper, describe_needed_widths
 
     files.require_picture_options(formats, width)
     results = Results(results_directory(directory, "directory"))
@@ -244,8 +244,8 @@ def _write_exports(
 
     Raises InputError if some figures cannot be converted, after it has written the other files.
     """
-    from capray.plotting.figures.files import write_pictures
-    from capray.plotting.figures.result_files import write_numbers
+    from capray.plotting.export.files import write_pictures
+    from capray.plotting.export.result_files import write_numbers
 
     make_generated_folder(folder.parent, folder.name)
     for path in figures:
@@ -306,7 +306,7 @@ def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
 
     Raises InputError if all requested figures need plotly.
     """
-    from capray.plotting.figures.files import EXTRA
+    from capray.plotting.export.files import EXTRA
 
     kept = {path: figure for path, figure in wanted.items() if isinstance(figure, str)}
     if missing := ", ".join(path.name for path in wanted if path not in kept):
@@ -357,8 +357,8 @@ def _figures(
     """
     import plotly.graph_objects as go
 
-    from capray.plotting.figures.files import POINT
-    from capray.plotting.figures.for_print import build_print_figures
+    from capray.plotting.export.files import POINT
+    from capray.plotting.export.for_print import build_print_figures
 
     manifest = results.manifest()
     custom = {
@@ -485,7 +485,7 @@ def write_report(
     ]
     notes = [_notes_on_trial(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
     if manifest["kind"] == "recorded":
-        from capray.sweep.import_runs import iter_first_record_per_label
+        from capray.sweep.storage.import_runs import iter_first_record_per_label
 
         trials = list(iter_first_record_per_label(manifest, directory))
 

@@ -2,5 +2,5 @@
 
 Start with `network_actor.py` and `node_actor.py`. One network actor and its node actors form a
 fleet. `engines/` chooses where a trial runs, `jobs/` keeps track of the trials, `fleet/` starts and
-feeds the actors, `cluster/` starts Ray or connects to it, and `user_files/` finds the user's code.
+feeds the actors, and `cluster/` starts Ray or connects to it.
 """

@@ -29,7 +29,6 @@ from capray.measures.readings import (
     timed_metric_of,
 )
 from capray.record.stored_records import is_real
-from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.comparison.code_differences import (
     describe_code_differences,
     has_same_code,
@@ -64,11 +63,12 @@ from capray.sweep.comparison.spec_differences import (
     find_spec_differences,
 )
 from capray.sweep.comparison.verdicts import is_damage, is_tolerated
-from capray.sweep.provenance import METRICS_REVISION
 from capray.sweep.results import Results, require_coordinate_columns, resolve_metric_column
+from capray.sweep.running.adaptive_seeds import standard_metric_names
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
+from capray.sweep.validity.provenance import METRICS_REVISION
 
 if TYPE_CHECKING:
     import polars

@@ -33,8 +33,8 @@ from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.toml_format import convert_units
 from capray.scenario.validation import LengthProblem
-from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
-from capray.sweep.axes import (
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
+from capray.sweep.specification.axes import (
     MINORITY,
     apply_axis_values,
     axes_of_policy,
@@ -48,11 +48,11 @@ from capray.sweep.axes import (
     validate_minority_axis,
     varies_minority,
 )
-from capray.sweep.export_tables import fill_display_name_placeholders
-from capray.sweep.oversized_trials import describe_oversized_trial
-from capray.sweep.places import Place, identify_duration
-from capray.sweep.size_limit import require_feasible_size
-from capray.sweep.study_registry import load_study
+from capray.sweep.specification.oversized_trials import describe_oversized_trial
+from capray.sweep.specification.point_key import Place, identify_duration
+from capray.sweep.specification.size_limit import require_feasible_size
+from capray.sweep.specification.study_registry import load_study
+from capray.sweep.storage.export_tables import fill_display_name_placeholders
 from capray.sweep.user_measures import Function, load_user_measures, register_user_measures
 from capray.version import VERSION
 

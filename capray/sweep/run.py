@@ -38,7 +38,6 @@ from capray.measures.measure import find_column, measure_trial
 from capray.ray_actors.cluster.worker_bootstrap import MISSING_FILE_REMEDY
 from capray.ray_actors.engines.engine import REAL, Engine, EngineConfig, make_engine_config
 from capray.ray_actors.jobs.job_ledger import JobLedger
-from capray.ray_actors.jobs.trial_cost import warn_about_large_trials
 from capray.ray_actors.jobs.trial_jobs import (
     FirstJob,
     Job,
@@ -56,8 +55,6 @@ from capray.record.stored_records import (
 )
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
-from capray.sweep.cluster_notes import report_cluster_use
-from capray.sweep.driver_check import DriverCheck
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -69,20 +66,23 @@ from capray.sweep.grid import (
     sweep_to_dict,
     trial_key,
 )
-from capray.sweep.hidden_points import warn_about_hidden_points
-from capray.sweep.progress import progress_or_default
-from capray.sweep.provenance import build_provenance
 from capray.sweep.results import FinishedSweep, LazyRows, ResultsWriter, new_manifest
-from capray.sweep.size_limit import note_many_points
+from capray.sweep.running.cluster_notes import report_cluster_use
+from capray.sweep.running.driver_check import DriverCheck
+from capray.sweep.running.progress import progress_or_default
+from capray.sweep.running.sweep_engine import RealServersEngine, SweepEngine
+from capray.sweep.running.trial_conditions import condition_columns
+from capray.sweep.running.trial_cost import warn_about_large_trials
+from capray.sweep.running.trial_locations import RanOnLog
+from capray.sweep.running.trial_replay import replay_command
+from capray.sweep.running.window_counts import window_count_columns
+from capray.sweep.specification.hidden_points import warn_about_hidden_points
+from capray.sweep.specification.size_limit import note_many_points
+from capray.sweep.specification.study_registry import load_study
 from capray.sweep.storage.manifest import Manifest, read_manifest
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.rows import digest as digest_rows
 from capray.sweep.storage.trials_file import stored_file
-from capray.sweep.study_registry import load_study
-from capray.sweep.sweep_engine import RealServersEngine, SweepEngine
-from capray.sweep.trial_conditions import condition_columns
-from capray.sweep.trial_locations import RanOnLog
-from capray.sweep.trial_replay import replay_command
 from capray.sweep.user_measures import (
     Function,
     RowBuilder,
@@ -91,10 +91,10 @@ from capray.sweep.user_measures import (
     row_builder_with_user_measures,
 )
 from capray.sweep.validity.corrections import describe_corrections
+from capray.sweep.validity.provenance import build_provenance
 from capray.sweep.validity.superseded_rows import note_digests, note_superseded_rows, supersede_rows
 from capray.sweep.validity.sweep_reruns import SweepRerunner, row_of_rerun
 from capray.sweep.validity.verification import TrialRerunner
-from capray.sweep.window_counts import window_count_columns
 
 TRACED_US = (300_000, 900_000)  # the traced time before and after the first fault starts
 # A sweep with more trials takes long to plan, so its cost is first estimated from its first seeds.

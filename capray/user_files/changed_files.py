@@ -14,9 +14,9 @@ from importlib.util import decode_source
 from pathlib import Path
 
 from capray.common.import_guard import SOURCES
-from capray.ray_actors.user_files.module_files import is_readable_file
-from capray.ray_actors.user_files.project_paths import ProjectPaths, is_inside_project
-from capray.ray_actors.user_files.user_sources import (
+from capray.user_files.module_files import is_readable_file
+from capray.user_files.project_paths import ProjectPaths, is_inside_project
+from capray.user_files.user_sources import (
     DATA_PREFIX,
     MAIN_FILE,
     Source,

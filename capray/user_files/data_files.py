@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capray.ray_actors.user_files.code_strings import (
+from capray.user_files.code_strings import (
     FILE_NAME,
     IMPORTING_FUNCTIONS,
     LISTING_FUNCTIONS,
@@ -23,8 +23,8 @@ from capray.ray_actors.user_files.code_strings import (
     find_strings_of_outputs,
     select_statements_of_trials,
 )
-from capray.ray_actors.user_files.file_reads import FileReads
-from capray.ray_actors.user_files.module_files import is_readable_file
+from capray.user_files.file_reads import FileReads
+from capray.user_files.module_files import is_readable_file
 
 # Code that uses files usually has one of these identifiers.
 FILE_IDENTIFIER = re.compile(

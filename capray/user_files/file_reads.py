@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from capray.ray_actors.user_files.code_strings import (
+from capray.user_files.code_strings import (
     FILE_NAME,
     IMPORTING_FUNCTIONS,
     LISTING_FUNCTIONS,

@@ -2,7 +2,7 @@
 
 A file's name is its path relative to the entry of Python's import path that holds it, such as
 `mydb/tuning.json`. The file has that name on a Ray worker (`sent_files.py`) and in the folder
-`sources/` of a results directory (`capray.ray_actors.user_files.user_sources`).
+`sources/` of a results directory (`capray.user_files.user_sources`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from types import ModuleType
 from typing import Final
 
 from capray.common.module_loads import INSTALLED, loads_of
-from capray.ray_actors.user_files.git_status import select_ignored
+from capray.user_files.git_status import select_ignored
 
 PYTHON: Final = Path(sysconfig.get_path("stdlib")).resolve()
 # A folder with one of these files holds results or a virtual environment.

@@ -21,10 +21,10 @@ from typing import Any
 
 from capray.common.module_loads import Load, loads_of
 from capray.errors import InputError
-from capray.ray_actors.user_files.changed_files import is_same_code
-from capray.ray_actors.user_files.module_files import is_user_module
-from capray.ray_actors.user_files.user_sources import top_level_statements_of_main_script
 from capray.replica.user_modules import MAIN
+from capray.user_files.changed_files import is_same_code
+from capray.user_files.module_files import is_user_module
+from capray.user_files.user_sources import top_level_statements_of_main_script
 
 RESTART = "or restart Python (in a notebook, the kernel)"
 

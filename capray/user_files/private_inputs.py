@@ -9,8 +9,8 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from capray.ray_actors.user_files.module_files import FileState, list_file_names, read_file_state
-from capray.ray_actors.user_files.user_sources import UncopiedFile, code_digest, digest_data_file
+from capray.user_files.module_files import FileState, list_file_names, read_file_state
+from capray.user_files.user_sources import UncopiedFile, code_digest, digest_data_file
 
 # The digest that a file had when this process first used it with one of the user's classes or
 # functions. The key has that object's id, which stays unique because the value keeps the object.

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from capray.common.module_loads import INSTALLED
 from capray.errors import invalid_value
-from capray.ray_actors.user_files.module_files import (
+from capray.user_files.module_files import (
     PYTHON,
     find_package_files,
     import_root,
@@ -22,9 +22,9 @@ from capray.ray_actors.user_files.module_files import (
     list_user_import_path,
     loaded_user_modules,
 )
-from capray.ray_actors.user_files.user_sources import MAIN_FILE
+from capray.user_files.user_sources import MAIN_FILE
 
-CAPRAY = Path(__file__).resolve().parents[2]
+CAPRAY = Path(__file__).resolve().parents[1]
 
 
 def is_inside_project(name: str) -> bool:

@@ -23,7 +23,7 @@ from types import ModuleType
 from typing import Any, Final, NamedTuple
 
 from capray.errors import print_note
-from capray.ray_actors.user_files.module_files import (
+from capray.user_files.module_files import (
     FileState,
     find_files_of_program,
     list_file_names,
@@ -33,7 +33,7 @@ from capray.ray_actors.user_files.module_files import (
 
 MOST_SENT_BYTES: Final = 50_000_000
 RECONNECT_REMEDY: Final = "Call ray.shutdown() before the sweep, so that capray connects again."
-# A sweep adds the files that its trials need, may need and write (`capray.ray_actors.user_files.shared_files`).
+# A sweep adds the files that its trials need, may need and write (`capray.user_files.shared_files`).
 FILES_READ_BY_TRIALS: Final[dict[str, Path]] = {}
 FILES_MATCHED_BY_STRINGS: Final[dict[str, Path]] = {}
 FILES_WRITTEN_BY_TRIALS: Final[set[Path]] = set()

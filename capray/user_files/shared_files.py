@@ -12,20 +12,20 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from capray.ray_actors.user_files import sent_files
-from capray.ray_actors.user_files.code_strings import (
+from capray.user_files import sent_files
+from capray.user_files.code_strings import (
     find_names_of_dynamic_imports,
     parse_statements,
 )
-from capray.ray_actors.user_files.data_files import DataFiles, find_data_files
-from capray.ray_actors.user_files.git_status import select_ignored, select_tracked, select_withheld
-from capray.ray_actors.user_files.module_files import (
+from capray.user_files.data_files import DataFiles, find_data_files
+from capray.user_files.git_status import select_ignored, select_tracked, select_withheld
+from capray.user_files.module_files import (
     find_modules_on_import_path,
     iter_imported_module_names,
 )
-from capray.ray_actors.user_files.private_inputs import PrivateInputs, digest_private_inputs
-from capray.ray_actors.user_files.project_paths import ProjectPaths
-from capray.ray_actors.user_files.user_sources import (
+from capray.user_files.private_inputs import PrivateInputs, digest_private_inputs
+from capray.user_files.project_paths import ProjectPaths
+from capray.user_files.user_sources import (
     MOST_STORED_BYTES,
     Source,
     UncopiedFile,

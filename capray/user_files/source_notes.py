@@ -9,8 +9,8 @@ from contextvars import ContextVar
 from pathlib import Path
 
 from capray.errors import print_note
-from capray.ray_actors.user_files.module_files import list_file_names
-from capray.ray_actors.user_files.user_sources import (
+from capray.user_files.module_files import list_file_names
+from capray.user_files.user_sources import (
     MAIN_FILE,
     MOST_STORED_BYTES,
     Source,

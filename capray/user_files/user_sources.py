@@ -25,7 +25,9 @@ from types import ModuleType
 from typing import NamedTuple
 
 from capray.policies.profiles import profile_of
-from capray.ray_actors.user_files.module_files import (
+from capray.replica import Replica
+from capray.replica.user_modules import KEPT_MAIN, MAIN
+from capray.user_files.module_files import (
     find_module_files,
     import_root,
     is_user_module,
@@ -33,8 +35,6 @@ from capray.ray_actors.user_files.module_files import (
     read_main_script,
     read_source_file,
 )
-from capray.replica import Replica
-from capray.replica.user_modules import KEPT_MAIN, MAIN
 
 IGNORED_TOKENS = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
 DATA_PREFIX = "data:"  # This marks the digest of a data file (`data_files.py`).

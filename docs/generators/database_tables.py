@@ -7,7 +7,7 @@ from pathlib import Path
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.measures.readings import read
-from capray.plotting.data.applicability import stale_reads_apply
+from capray.plotting.points.applicability import stale_reads_apply
 from generators.command_outputs import run
 from generators.doc_pages import markdown_table
 

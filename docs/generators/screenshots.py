@@ -13,12 +13,12 @@ from capray.addons.play.player_page import render_player_page
 from capray.addons.play.site.story_page import story_page
 from capray.addons.play.site.story_presentation import load_presentation
 from capray.commands.experiment import parse_request
-from capray.plotting.figures.static.canvas import render_svg_versions
-from capray.plotting.figures.static.curves_svg import NARROW
+from capray.plotting.curves.curves_svg import NARROW
+from capray.plotting.drawing.canvas import render_svg_versions
 from capray.plotting.pages.curves_html import OWN_PAGE
 from capray.sweep.run import run_sweep
+from capray.sweep.specification.study_registry import import_study_module
 from capray.sweep.study_framework.scripts import load_script
-from capray.sweep.study_registry import import_study_module
 from generators.chromium import Browser, open_browser
 from generators.doc_pages import DOCS, IMAGES, code_blocks
 

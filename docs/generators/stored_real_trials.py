@@ -8,11 +8,11 @@ from capray.addons.real_servers.agreement import NEVER
 from capray.addons.real_servers.comparison import ComparedMetric, compare_with_simulation
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.plotting.data.curve_axes import point_of
+from capray.plotting.curves.axes import point_of
+from capray.plotting.curves.caption import name_real_servers
 from capray.plotting.pages.sweep_page import add_display_names
-from capray.plotting.prose.curves_caption import name_real_servers
 from capray.sweep.results import Results
-from capray.sweep.trial_replay import scenario_of_row
+from capray.sweep.running.trial_replay import scenario_of_row
 from generators.doc_pages import ROOT, markdown_table
 
 SIMULATED = ROOT / "results/main-experiment"

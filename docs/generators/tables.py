@@ -6,8 +6,8 @@ import textwrap
 from inspect import getdoc
 
 import capray
-from capray.addons.builtin_studies.members_outcomes import ADD, REMOVE
-from capray.addons.builtin_studies.members_report import format_case_cell
+from capray.addons.builtin_studies.member_replacement.outcomes import ADD, REMOVE
+from capray.addons.builtin_studies.member_replacement.report import format_case_cell
 from capray.common.vocabulary import metric_column, metric_names
 from capray.errors import show_us
 from capray.measures.measure import DEFINED

@@ -7,7 +7,7 @@ from statistics import median
 from capray.addons.builtin_studies.differential import accuracy
 from capray.addons.builtin_studies.differential.predictions import read_judged_schedules
 from capray.common.plain_data import Row
-from capray.plotting.data.applicability import is_loss_measurable
+from capray.plotting.points.applicability import is_loss_measurable
 from capray.policies.profiles import all_profiles
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import group_by

@@ -5,12 +5,12 @@ from __future__ import annotations
 
 from typing import Any
 
+from capray.policies.cassandra.coordinator.reads import PendingRead, Reads
+from capray.policies.cassandra.coordinator.writes import PendingWrite, Writes
 from capray.policies.cassandra.hints import Hints, Store
 from capray.policies.cassandra.messages import ReadRepair
-from capray.policies.cassandra.reads import PendingRead, Reads
 from capray.policies.cassandra.repair import Repair
 from capray.policies.cassandra.replica import Cassandra
-from capray.policies.cassandra.writes import PendingWrite, Writes
 from capray.policies.common import ring
 from capray.policies.common.lww_cells import ABSENT, Cell, cell_sort_key, is_same_write
 

@@ -7,7 +7,13 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.policies.cassandra.paxos import NOTHING, READING, Paxos, Propose, Transaction
+from capray.policies.cassandra.coordinator.paxos import (
+    NOTHING,
+    READING,
+    Paxos,
+    Propose,
+    Transaction,
+)
 from capray.policies.cassandra.replica import Cassandra
 
 

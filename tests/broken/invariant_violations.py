@@ -19,7 +19,7 @@ from capray.policies.crdt.replica import Crdt
 from capray.policies.dynamo.replica import Dynamo
 from capray.policies.etcd.raft import Raft
 from capray.policies.etcd.replica import Etcd
-from capray.policies.kafka import metadata
+from capray.policies.kafka.kraft import metadata
 from capray.policies.kafka.replica import Kafka
 from capray.policies.mongodb.replica import MongoDB
 from capray.policies.mysql.replica import MySql

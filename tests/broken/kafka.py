@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from capray.policies.kafka.elections import Rules
+from capray.policies.kafka.kraft.elections import Rules
 from capray.policies.kafka.log import Batch, Log
 from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.replica import Kafka

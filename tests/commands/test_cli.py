@@ -13,7 +13,7 @@ from support.command_line import run_cli
 
 import capray
 from capray.commands import cli
-from capray.commands.support import experiment_script_cli as experiment
+from capray.commands.support.scripts import experiment_script_cli as experiment
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.common.theme import percent
 from capray.errors import TrialFailure, trial_failure
@@ -66,7 +66,7 @@ def test_run_prints_a_short_summary_by_default_and_every_metric_with_the_all_opt
 
 
 def test_censored_metrics_are_recognized_and_metric_values_are_formatted():
-    from capray.commands.terminal.trial_summary import censored, format_measure_value
+    from capray.commands.terminal.run_output.trial_summary import censored, format_measure_value
 
     assert censored({"convergence_us": None, "convergence_censored": True}, "convergence_us")
     assert not censored(

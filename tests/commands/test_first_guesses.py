@@ -27,8 +27,8 @@ from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.policies import POLICIES, load
 from capray.replica.random_streams import Stream
 from capray.scenario.stories.steps import format_step_action, read_step
-from capray.sweep.adaptive_seeds import parse_stopping_rule
 from capray.sweep.compare import parse_thresholds
+from capray.sweep.running.adaptive_seeds import parse_stopping_rule
 
 SMALL = "--nodes 3 --rate 0.5"
 
@@ -50,7 +50,7 @@ def scenario_of(run, monkeypatch):
     requests = []
     monkeypatch.setattr("capray.commands.run.run_one", requests.append)
     monkeypatch.setattr(
-        "capray.commands.support.run_seeds.run_seeds", lambda it, *_: requests.append(it)
+        "capray.commands.support.trials.run_seeds.run_seeds", lambda it, *_: requests.append(it)
     )
 
     def parse(options):

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from support.extended import extended
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate

@@ -12,8 +12,8 @@ import pytest
 from capray.commands.sweep_progress_and_report import Progress, point_table
 from capray.common.this_machine import WIPE
 from capray.sweep.grid import Grid, Sweep, Variant
-from capray.sweep.progress import ProgressLine, format_time_left
 from capray.sweep.run import run_sweep
+from capray.sweep.running.progress import ProgressLine, format_time_left
 
 ROWS = [
     (0, 8, 0, None, 0),
@@ -68,7 +68,9 @@ def test_the_wait_before_the_first_result_is_shown_but_does_not_count_for_the_ti
 
 def test_the_time_left_counts_a_large_cluster_for_more_than_a_small_one(monkeypatch, tmp_path):
     now = 0.0
-    monkeypatch.setattr("capray.sweep.progress.time", SimpleNamespace(monotonic=lambda: now))
+    monkeypatch.setattr(
+        "capray.sweep.running.progress.time", SimpleNamespace(monotonic=lambda: now)
+    )
     lines = []
     line = ProgressLine(lines.append)
 

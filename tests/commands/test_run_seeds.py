@@ -8,7 +8,7 @@ import pytest
 from support.command_line import run_cli
 
 from capray.addons.choose.constraints import parse_constraint
-from capray.commands.terminal.seeds_summary import (
+from capray.commands.terminal.run_output.seeds_summary import (
     SeededTrial,
     format_seeds_summary,
     summarize_metrics,

@@ -13,9 +13,9 @@ import pytest
 from support.command_line import run_cli
 
 import capray
-from capray.plotting.data.sweep_summary import summarize_sweep
 from capray.plotting.pages.sweep_page import prepare_summary_rows
-from capray.sweep.trial_replay import scenario_toml
+from capray.plotting.sweep_summary.summary import summarize_sweep
+from capray.sweep.running.trial_replay import scenario_toml
 
 EXACT, AT_LEAST, AT_MOST, NEVER, NO_VALUE = "exact", "at least", "at most", "never ended", "none"
 

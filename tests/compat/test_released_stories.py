@@ -12,7 +12,7 @@ import pytest
 from generators.doc_pages import ROOT, code_blocks
 from support.releases import git_grep
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.scenario.stories.story import apply_variant, story_from_dict
 from capray.simulation.trial import simulate

@@ -79,7 +79,7 @@ def test_capray_accepts_the_arguments_of_every_documented_command(
         monkeypatch.setattr(f"capray.commands.{work}", lambda *_, **__: 0)
     monkeypatch.setattr("capray.plotting.results_directory.draw", lambda *_, **__: 0)
     monkeypatch.setattr("capray.plotting.results_directory.save_figures", lambda *_, **__: [])
-    monkeypatch.setattr("capray.plotting.figures.files.has_kaleido", lambda: True)
+    monkeypatch.setattr("capray.plotting.export.files.has_kaleido", lambda: True)
     monkeypatch.setattr("capray.addons.benchmarks.bench.run_bench", lambda *_: None)
     monkeypatch.setattr("capray.commands.experiment.run_experiment", takes_options)
     for path, program, arguments in record_calls(page, folder):

@@ -7,8 +7,8 @@ from generators.stored_real_trials import QUICK_START, SCRIPT_RESULTS, tabulate_
 from generators.validation_tables import count_missed_goals
 
 from capray import Results
-from capray.plotting.figures.static.curves_svg import draw_curves_svg
-from capray.plotting.figures.static.plot_frame import BUSY_TRIAL
+from capray.plotting.curves.curves_svg import draw_curves_svg
+from capray.plotting.curves.layout.plot_frame import BUSY_TRIAL
 
 pytestmark = pytest.mark.extended
 

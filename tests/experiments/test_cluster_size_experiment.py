@@ -24,7 +24,7 @@ from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.stored_records import load_record
 from capray.sweep.grid import build_trial_scenario, coordinates, points
 from capray.sweep.results import Results
-from capray.sweep.trial_replay import scenario_of_row
+from capray.sweep.running.trial_replay import scenario_of_row
 
 pytestmark = pytest.mark.extended
 

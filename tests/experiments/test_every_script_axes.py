@@ -18,16 +18,16 @@ import pytest
 from capray.addons.builtin_studies.pbs import study as pbs
 from capray.commands import differential
 from capray.commands.maintenance.experiments_index import TO_COPY, fixed_axes
-from capray.commands.support import experiment_script_cli
+from capray.commands.support.scripts import experiment_script_cli
 from capray.errors import duration_us
 from capray.experiments.real_servers import pad_partition_duration
-from capray.sweep.comparable_spec import describe_first_difference
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.run import build_sweep_manifest
+from capray.sweep.specification.comparable_spec import describe_first_difference
+from capray.sweep.specification.study_registry import STUDIES, import_study_module
 from capray.sweep.study_framework.scripts import load_script, scripts
 from capray.sweep.study_framework.study import study_named
-from capray.sweep.study_registry import STUDIES, import_study_module
 from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
 
 pytestmark = pytest.mark.extended

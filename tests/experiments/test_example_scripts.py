@@ -16,9 +16,9 @@ import pytest
 import capray
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
 from capray.commands.maintenance.experiments_index import TO_COPY
-from capray.commands.support import experiment_script_cli
+from capray.commands.support.scripts import experiment_script_cli
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.study_registry import STUDIES
+from capray.sweep.specification.study_registry import STUDIES
 
 pytestmark = pytest.mark.extended
 

@@ -12,13 +12,13 @@ from support.operations import operation
 from capray.addons.choose.constraints import parse_constraint
 from capray.addons.play.animation.anomalies import find_trial_anomalies
 from capray.addons.play.animation.verdict import NO, YES, verdict_of
-from capray.commands.terminal.story_outcome_text import summarize_verdict
+from capray.commands.terminal.run_output.story_outcome_text import summarize_verdict
+from capray.explaining.trial.headline import describe_trial_outcome
+from capray.explaining.trial.summary import summarize_trial
 from capray.measures.checkers.check import check
 from capray.measures.checkers.specs.builtin import MODELS
 from capray.measures.findings import findings_of
 from capray.measures.measure import measure
-from capray.plotting.prose.trial import summarize_trial
-from capray.plotting.prose.trial_headline import describe_trial_outcome
 from capray.policies import POLICIES
 from capray.record.operation_kinds import OPERATION_KINDS, Effect
 from capray.scenario.scenario import from_dict

@@ -13,24 +13,27 @@ from capray.addons.choose.comparison_metrics import WHILE_CUT, WHOLE
 from capray.addons.choose.constraints import parse_constraint
 from capray.addons.real_servers.comparison import value_or_never
 from capray.addons.why.bad_outcomes import ENDS
-from capray.commands.terminal.trial_summary import format_measure_value, format_whole_trial_rows
-from capray.commands.terminal.trial_text import list_key_metrics
+from capray.commands.terminal.run_output.trial_summary import (
+    format_measure_value,
+    format_whole_trial_rows,
+)
+from capray.commands.terminal.run_output.trial_text import list_key_metrics
 from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_name
+from capray.explaining.trial.summary import summarize_trial
 from capray.measures.conditions import contradicting_column
 from capray.measures.measure import DEFINITIONS, find_column
 from capray.measures.readings import NEVER, Doubt, Kind, is_unsettled, read
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.plotting.curves_file import load_curves
-from capray.plotting.prose.trial import summarize_trial
 from capray.policies import POLICIES
-from capray.sweep.adaptive_seeds import standard_metric_names
 from capray.sweep.compare import (
     Thresholds,
     compare_rows,
     group_by_point,
     resolve_metric_column_names,
 )
+from capray.sweep.running.adaptive_seeds import standard_metric_names
 from capray.sweep.stats import summarize_metric
 
 COORDINATES = {"key": "k", "label": "a", "nodes": 3, "duration": "8s", "duration_us": 8, "seed": 0}

@@ -15,7 +15,7 @@ from generators.doc_pages import ROOT
 
 import capray
 from capray.addons.benchmarks import time_memory_growth
-from capray.sweep.study_registry import STUDIES
+from capray.sweep.specification.study_registry import STUDIES
 
 pytestmark = [
     pytest.mark.slow,

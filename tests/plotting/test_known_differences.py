@@ -3,11 +3,11 @@
 import pytest
 from support.mock_sandbox import mock_real_record
 
-from capray.addons.configs import describe
-from capray.addons.configs.fault_table import FaultTable
-from capray.addons.configs.fault_trials import FaultRow, measure_fault_trial
-from capray.addons.configs.usual_faults import UsualFault
-from capray.plotting.fault_caveats import fault_notes
+from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults.fault_table import FaultTable
+from capray.addons.configs.table_of_faults.fault_trials import FaultRow, measure_fault_trial
+from capray.addons.configs.table_of_faults.usual_faults import UsualFault
+from capray.explaining.trial.fault_caveats import fault_notes
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 

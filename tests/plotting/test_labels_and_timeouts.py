@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capray._compat.legacy_cap_plane import NARROW, build_cap_plane_dict
-from capray.plotting.figures.interactive.label_placement import (
+from capray.plotting.drawing.label_placement import (
     Box,
     box_around,
     group_overlapping_marks,

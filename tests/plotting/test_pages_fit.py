@@ -18,10 +18,10 @@ from capray.addons.play.site.incidents import file_of
 from capray.addons.play.site.story_page import story_page
 from capray.addons.play.site.story_presentation import load_presentation
 from capray.common.theme import DARK, LIGHT
-from capray.plotting.figures.static.canvas import PAGE
-from capray.plotting.figures.static.headline_bars import draw_headline_bars
+from capray.plotting.drawing.canvas import PAGE
+from capray.plotting.headline_figure.bars import draw_headline_bars
+from capray.plotting.headline_figure.sentences import headline
 from capray.plotting.pages.sweep_page import summarize_default_partition, write_report
-from capray.plotting.prose.headline import headline
 from capray.sweep.results import Results
 
 pytestmark = [

@@ -11,8 +11,28 @@ import pytest
 
 from capray._compat.legacy_figures import thin_ticks
 from capray._compat.legacy_triangle_figure import Shares, shares
-from capray.plotting.data.cap_points import counterexamples, estimate_cap_point
-from capray.plotting.data.plot_series import (
+from capray.plotting.drawing.canvas import PAGE
+from capray.plotting.drawing.style import (
+    assign_line_styles,
+    dodge,
+    format_estimate,
+    make_error_bars,
+    show_value,
+)
+from capray.plotting.figures.interactive import sweep_figures as plots
+from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
+from capray.plotting.figures.interactive.outage_vs_timeout import plot_outage_vs_timeout
+from capray.plotting.headline_figure.by_duration import (
+    PanelLine,
+    PanelSubject,
+    draw_bound_panels,
+    draw_duration_panels,
+    draw_panel,
+)
+from capray.plotting.headline_figure.summary_by_database import summarize_partition
+from capray.plotting.pages.report_sections.labels_and_captions import SUMMARY
+from capray.plotting.points.cap_points import counterexamples, estimate_cap_point
+from capray.plotting.points.plot_series import (
     OF_RESULT,
     Estimate,
     SymlogScale,
@@ -26,26 +46,6 @@ from capray.plotting.data.plot_series import (
     share_linearizable,
     sort_rows,
 )
-from capray.plotting.data.summary_by_database import summarize_partition
-from capray.plotting.figures.interactive import sweep_figures as plots
-from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
-from capray.plotting.figures.interactive.outage_vs_timeout import plot_outage_vs_timeout
-from capray.plotting.figures.interactive.style import (
-    assign_line_styles,
-    dodge,
-    format_estimate,
-    make_error_bars,
-    show_value,
-)
-from capray.plotting.figures.static.by_duration import (
-    PanelLine,
-    PanelSubject,
-    draw_bound_panels,
-    draw_duration_panels,
-    draw_panel,
-)
-from capray.plotting.figures.static.canvas import PAGE
-from capray.plotting.pages.labels_and_captions import SUMMARY
 
 S = 1_000_000
 
@@ -518,7 +518,7 @@ def test_zero_trials_give_no_figures_and_a_single_trial_gives_a_single_figure() 
 def test_configurations_whose_names_differ_only_in_brackets_get_distinct_colours() -> None:
     """`Redis [AOF]` and `Redis [RDB]` are two variants of one result, not one of two results."""
     from capray.plotting.figures.interactive.measure_vs_axis import Axis, plot_measures_vs_axis
-    from capray.plotting.pages.labels_and_captions import MeasureColumn
+    from capray.plotting.pages.report_sections.labels_and_captions import MeasureColumn
 
     answered = MeasureColumn("answered", "availability_during", "share")
 
@@ -533,7 +533,7 @@ def test_configurations_whose_names_differ_only_in_brackets_get_distinct_colours
 
 
 def test_compared_results_share_a_colour_per_configuration_but_differ_in_dash() -> None:
-    from capray.plotting.figures.interactive.style import assign_line_styles, hollow_marker
+    from capray.plotting.drawing.style import assign_line_styles, hollow_marker
 
     lines = {"ap [old]": "old", "ap [new]": "new", "cp [old]": "old", "cp [new]": "new"}
     found = assign_line_styles(list(lines), lines)

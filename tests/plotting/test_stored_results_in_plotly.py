@@ -8,7 +8,7 @@ from generators.doc_pages import ROOT
 
 import capray
 from capray.commands.maintenance.results_index import StoredResult, _definitions, _tracked_manifests
-from capray.plotting.figures.static.plot_frame import REAL_TRIAL
+from capray.plotting.curves.layout.plot_frame import REAL_TRIAL
 from capray.plotting.results_directory import _figures
 
 pytestmark = pytest.mark.extended

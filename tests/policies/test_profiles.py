@@ -12,7 +12,7 @@ import capray
 from capray.addons.real_servers.database_lookup import find_database
 from capray.addons.searching.default_claims import Promises
 from capray.errors import InputError, InputWarning
-from capray.plotting.data.configuration_styles import preferred_styles
+from capray.plotting.drawing.configuration_styles import preferred_styles
 from capray.policies import POLICIES, load
 from capray.policies.display_names import policy_name
 from capray.policies.profiles import NO_PROFILE, all_profiles, profile_of, registered_profile
@@ -166,7 +166,7 @@ SHARED = (
         f"addons/{it}/"
         for it in ("configs", "searching", "guarantees", "choose", "real_servers", "play")
     ),
-    *(f"plotting/{it}/" for it in ("data", "figures", "pages", "prose")),
+    *("explaining/", "plotting/"),
     *("scenario/", "policies/clients/", "policies/display_names", "common/theme"),
 )
 DATABASE = re.compile(
@@ -177,7 +177,7 @@ DATABASE = re.compile(
 EXCEPTIONS = {
     "scenario/scenario.py": 'policy: str = "zookeeper"',  # the default policy
     "addons/play/animation/select_compared_policies.py": r'get\("policy", "zookeeper"\)',
-    "plotting/data/configuration_styles.py": r'^ +"[^"]+",$',  # the built-in sweep's first labels
+    "plotting/drawing/configuration_styles.py": r'^ +"[^"]+",$',  # the built-in sweep's first labels
     "scenario/partition_shapes.py": "like wan-3dc or cassandra",  # an example in a message
     "scenario/latency/benchmark_output.py": "cassandra-stress|redis-cli",  # benchmark tools
     # The site's demonstration, the lesson and the catalogue of incidents are examples.

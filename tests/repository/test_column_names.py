@@ -17,11 +17,12 @@ from support.layers import FILES, PACKAGE, SCRIPTS
 from capray import measure, simulate
 from capray.measures.measure import CONDITION_COLUMNS, DEFINITIONS, current_name, definition_of
 from capray.record.stored_records import REAL_COLUMNS
-from capray.sweep.study_registry import STUDIES
+from capray.sweep.specification.study_registry import STUDIES
 
 # The layers that read result rows. The other layers use `row` for other things, such as SQL rows.
 READERS = (
     "sweep/",
+    "explaining/",
     "plotting/",
     "commands/",
     *(f"addons/{it}/" for it in ("builtin_studies", "choose", "configs", "real_servers")),

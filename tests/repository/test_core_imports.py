@@ -15,7 +15,7 @@ IMPORTERS |= {"fill_transaction_columns", "history_columns"}
 PROGRAM = """
 import runpy, sys
 from pathlib import Path
-from capray.commands.support import live_page
+from capray.commands.support.sweeps import live_page
 
 live_page.WAIT_S = 600  # Otherwise, another process would render the report.
 del sys.argv[0]

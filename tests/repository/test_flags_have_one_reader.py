@@ -22,7 +22,7 @@ COMPUTE_ROWS = (
     *(f"measures/{name.replace('.', '/')}.py" for names in MEASURES.values() for name in names),
     "measures/corrections.py",
 )
-STORE_OR_EXPORT_ROWS = ("sweep/storage/", "sweep/export_tables.py")
+STORE_OR_EXPORT_ROWS = ("sweep/storage/",)
 
 
 def find_flags(source: str) -> list[str]:

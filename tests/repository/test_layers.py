@@ -28,7 +28,9 @@ MAY_LOAD_BY_NAME = {
         "addons/searching",
     },  # It re-exports tools that run trials.
     "replica/profile.py": {"policies"},  # It finds the parts of a built-in database.
-    "sweep/study_registry.py": {"addons/builtin_studies"},  # A sweep names its study as a plug-in.
+    "sweep/specification/study_registry.py": {
+        "addons/builtin_studies"
+    },  # A sweep names its study as a plug-in.
     "addons/benchmarks/simpy_ray_baselines.py": {"policies"},  # A scenario names its policy too.
 }
 # These files pass `import_module` a name that is computed, so this test cannot read the name.
@@ -160,16 +162,16 @@ def imports_of(path: Path) -> list[Import]:
         ),
         ("if TYPE_CHECKING:\n import capray.common.theme", ("capray.common.theme", "typing")),
         (
-            "import_module('capray.addons.builtin_studies.locks_metrics')",
-            ("capray.addons.builtin_studies.locks_metrics", "name"),
+            "import_module('capray.addons.builtin_studies.distributed_locks.metrics')",
+            ("capray.addons.builtin_studies.distributed_locks.metrics", "name"),
         ),
         (
             "importlib.import_module(f'capray.addons.builtin_studies.{name}')",
             ("capray.addons.builtin_studies", "name"),
         ),
         (
-            "TABLE = {'x': 'capray.addons.builtin_studies.locks_metrics:STUDY'}",
-            ("capray.addons.builtin_studies.locks_metrics", "name"),
+            "TABLE = {'x': 'capray.addons.builtin_studies.distributed_locks.metrics:STUDY'}",
+            ("capray.addons.builtin_studies.distributed_locks.metrics", "name"),
         ),
         ("import_module('ray')", ("ray", "name")),
         ("import_module(name)", ("", "computed")),
@@ -198,7 +200,7 @@ def test_every_file_imports_only_from_its_allowed_layers():
                 allowed |= MAY_LOAD_BY_NAME.get(place(path), set())
             if module.partition(".")[0] != "capray" or module in RESULT_READERS:
                 continue
-            if module == FAULT_KINDS and layer(path) in ("measures", "plotting/data"):
+            if module == FAULT_KINDS and layer(path) in ("measures", "plotting/pages"):
                 continue
             if module not in MODULES or layer(MODULES[module]) not in allowed:
                 violations.append(f"{place(path)} imports {module}")
@@ -258,7 +260,7 @@ def test_ray_is_imported_only_by_the_allowed_modules():
     }
     assert users
     assert all(user.startswith(USE_RAY) for user in users)
-    assert not any(user.startswith("ray_actors/user_files/") for user in users)
+    assert not any(user.startswith("user_files/") for user in users)
 
 
 def test_policies_import_no_clock_randomness_or_network_modules():

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capray.addons.choose.question import TuningQuestion, enumerate_candidates
-from capray.commands.support.trial_options import FaultOptions, trial_from_options
+from capray.commands.support.trials.trial_options import FaultOptions, trial_from_options
 from capray.errors import InputWarning
 from capray.scenario.scenario import from_dict
 

@@ -12,8 +12,8 @@ from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import read_toml
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.import_runs import import_runs
 from capray.sweep.results import Results
+from capray.sweep.storage.import_runs import import_runs
 
 
 def notes(raw: dict[str, Any]) -> list[str]:
@@ -184,7 +184,7 @@ def test_a_repeated_note_is_printed_and_recorded_only_once(
 
 def test_notes_of_a_command_are_not_stored_with_later_results() -> None:
     from capray.commands.terminal.exit_status import run_to_end
-    from capray.sweep.provenance import build_provenance
+    from capray.sweep.validity.provenance import build_provenance
 
     def command() -> None:
         errors.warn_input("three nodes are assumed")

@@ -6,7 +6,7 @@ from support.command_line import run_cli
 from support.tiny_sweep import TINY_SWEEP
 
 from capray import Grid, InputError, simulate
-from capray.commands.support.sweep_axes import with_workload
+from capray.commands.support.sweeps.sweep_axes import with_workload
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.sweep.grid import build_trial_scenario, points

@@ -8,11 +8,11 @@ import pytest
 from msgspec.structs import replace
 
 from capray import InputError, measure, simulate
-from capray.addons.real_servers.relay import PacketPath
+from capray.addons.real_servers.network.relay import PacketPath
 from capray.replica import Settings
 from capray.scenario.partition_shapes import resolve
 from capray.scenario.scenario import from_dict
-from capray.sweep.partition_side_sizes import puts_leader_in_minority, side_sizes
+from capray.sweep.specification.partition_side_sizes import puts_leader_in_minority, side_sizes
 
 BY_RACK = {"strategy": "network_topology", "num_tokens": 4}
 KEYS = [f"k{number}" for number in range(10)]

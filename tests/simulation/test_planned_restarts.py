@@ -4,11 +4,11 @@ import pytest
 
 import capray
 from capray.addons.choose.constraints import parse_constraint
-from capray.commands.terminal.trial_text import list_key_metrics, list_setup
+from capray.commands.terminal.run_output.trial_text import list_key_metrics, list_setup
 from capray.errors import InputError, InputWarning
-from capray.plotting.data.summary_by_database import rows_of_point
-from capray.plotting.prose.trial import summarize_trial
-from capray.plotting.prose.trial_headline import describe_trial_outcome
+from capray.explaining.trial.headline import describe_trial_outcome
+from capray.explaining.trial.summary import summarize_trial
+from capray.plotting.headline_figure.summary_by_database import rows_of_point
 from capray.record.record import Record
 from capray.replica import SECOND, Message, Replica
 from capray.scenario.faults import Fault

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from capray import InputError, measure, simulate
 from capray.addons.choose.constraints import parse_constraint
-from capray.plotting.prose.trial_headline import describe_unsettled_end
+from capray.explaining.trial.headline import describe_unsettled_end
 from capray.policies import POLICIES
 from capray.ray_actors.jobs.shared_prefix import run_jobs_with_shared_prefix
 from capray.ray_actors.jobs.trial_jobs import Job

@@ -3,8 +3,8 @@
 import pytest
 
 import capray
+from capray.explaining.trial.outage import describe_writes_on_both_sides
 from capray.measures.measure import measure
-from capray.plotting.prose.outage import describe_writes_on_both_sides
 from capray.replica import Replica
 from capray.scenario.partition_shapes import NOBODY_LED
 

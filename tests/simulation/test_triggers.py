@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from capray.errors import InputError
-from capray.plotting.fault_caveats import fault_notes
+from capray.explaining.trial.fault_caveats import fault_notes
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate

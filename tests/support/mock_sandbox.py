@@ -46,7 +46,7 @@ def replace_sandbox(tmp_path, monkeypatch):
             yield index, state.failures.pop() if state.failures else trial
 
     monkeypatch.setattr(engine, "plan_trial", plan_trial)
-    monkeypatch.setattr("capray.commands.support.real_trial.plan_trial", plan_trial)
+    monkeypatch.setattr("capray.commands.support.trials.real_trial.plan_trial", plan_trial)
     monkeypatch.setattr(engine, "run_side_by_side", run_side_by_side)
     monkeypatch.setattr("capray.plotting.results_directory.keep_lesson", lambda _: None)
     monkeypatch.chdir(tmp_path)

@@ -6,7 +6,7 @@ from typing import Any
 
 from capray.measures.measure import count_nodes, measure
 from capray.record.record import FaultWindow, Operation, Record, Version
-from capray.sweep.import_runs import _build_record
+from capray.sweep.storage.import_runs import _build_record
 from support.operations import operation
 
 S = 1_000_000

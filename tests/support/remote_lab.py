@@ -102,7 +102,7 @@ PROJECT = {"mydb.py": POLICY, "tuning.json": '{"shares": true}', "experiment.py"
 # Like a notebook, this program runs one cell after another, and keeps the errors' tracebacks.
 KERNEL = """
 import signal, sys, capray
-from capray.sweep.progress import ProgressLine
+from capray.sweep.running.progress import ProgressLine
 from experiment import build_sweep
 
 def sweep(out, seeds=2, **options):

@@ -7,7 +7,7 @@ import sys
 import pytest
 from support.git_project import track
 
-from capray.ray_actors.user_files.changed_files import changed_sources
+from capray.user_files.changed_files import changed_sources
 
 pytestmark = pytest.mark.extended
 

@@ -3,8 +3,8 @@
 import pytest
 from support.git_project import write_files
 
-from capray.ray_actors.user_files.code_strings import parse_statements
-from capray.ray_actors.user_files.data_files import find_data_files
+from capray.user_files.code_strings import parse_statements
+from capray.user_files.data_files import find_data_files
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray.policies import load
 from capray.policies.clients import load_library
 from capray.policies.profiles import profile_of
-from capray.sweep.provenance import build_provenance
 from capray.sweep.user_measures import load_user_measure, register_user_measures
+from capray.sweep.validity.provenance import build_provenance
 
 POLICY = """from capray.replica import Replica
 {imports}

@@ -11,8 +11,8 @@ from capray.ray_actors.cluster.pickle_by_value import (
     discard_outdated_pickles,
     pickle_user_definition,
 )
-from capray.ray_actors.user_files import sent_files
-from capray.ray_actors.user_files.module_files import loaded_user_modules
+from capray.user_files import sent_files
+from capray.user_files.module_files import loaded_user_modules
 
 SENT = {
     "mydb/__init__.py": "",
@@ -44,9 +44,7 @@ def project(tmp_path, monkeypatch):
         return {name: it for name, it in modules if Path(it.__file__).is_relative_to(tmp_path)}
 
     with monkeypatch.context() as patch:
-        patch.setattr(
-            "capray.ray_actors.user_files.module_files.loaded_user_modules", modules_of_project
-        )
+        patch.setattr("capray.user_files.module_files.loaded_user_modules", modules_of_project)
         patch.setattr(sent_files, "FILES_READ_BY_TRIALS", {})
         patch.setattr(sent_files, "FILES_MATCHED_BY_STRINGS", {})
         patch.setattr(sent_files, "_upload", sent_files._Upload())

@@ -10,10 +10,10 @@ import pytest
 from support.git_project import list_files, track, write_files
 
 from capray import Grid, InputError, Results, Sweep, Variant, run_sweep
-from capray.ray_actors.user_files import module_files, sent_files
-from capray.sweep.extend_seeds import reuse_trials_of_fewer_seeds
 from capray.sweep.results import ResultsWriter
 from capray.sweep.run import build_sweep_manifest
+from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
+from capray.user_files import module_files, sent_files
 
 METRIC = """
 import os

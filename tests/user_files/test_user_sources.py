@@ -7,7 +7,7 @@ from types import ModuleType
 
 import pytest
 
-from capray.ray_actors.user_files.user_sources import extract_definitions_from_main_script
+from capray.user_files.user_sources import extract_definitions_from_main_script
 
 SCRIPT = '''
 """Mine."""

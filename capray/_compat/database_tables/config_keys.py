@@ -1,11 +1,11 @@
 """Released parts of the configuration reader that the databases' formats have replaced."""
 
 from capray.addons.configs.entries import Section
-from capray.addons.configs.parsing.helm import values_sections
-from capray.addons.configs.parsing.kubernetes import read_resources
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import Tree
+from capray.addons.configs.file_formats.helm import values_sections
+from capray.addons.configs.file_formats.kubernetes import read_resources
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import Tree
 from capray.policies import POLICIES
 from capray.policies.common.render_config_files import config_files
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from capray.addons.databases.crdt.guarantees import TAKES_AWAY
 from capray.policies.profiles import profile_of
-from capray.sweep.study_registry import import_study_module
+from capray.sweep.specification.study_registry import import_study_module
 
 __all__ = ["RUNGS", "SOURCES", "TAKES_AWAY"]
 

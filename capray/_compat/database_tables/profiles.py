@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from capray.addons.choose.transaction_comparison_metrics import default_transaction_settings
 from capray.addons.play.prose.transaction_outcomes import OUTCOME_OF_SQLSTATE
-from capray.plotting.data.configuration_styles import preferred_styles
+from capray.plotting.drawing.configuration_styles import preferred_styles
 from capray.policies.cassandra.profile import LEVEL_SAFETY
 from capray.policies.profiles import all_profiles
 from capray.replica.partition_facts import PartitionFacts

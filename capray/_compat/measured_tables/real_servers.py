@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capray.addons.builtin_studies.real_servers_data import Spread, index_measurements
+from capray.addons.builtin_studies.real_server_runs.data import Spread, index_measurements
 
 
 def _format_runs(repeated: bool) -> dict[tuple[str, str, int | None], str]:

@@ -259,14 +259,14 @@ RENAMED: dict[str, dict[str, str]] = {
         "by_visitor": "regroup_by_session",
         "show_held": "format_stored_value",
     },
-    "capray.sweep.adaptive_seeds": {
+    "capray.sweep.running.adaptive_seeds": {
         "AT_MOST": "DEFAULT_SEED_FACTOR",
         "FEWEST": "MIN_INITIAL_SEEDS",
         "Until": "SeedStoppingRule",
         "known_measures": "standard_metric_names",
         "parse_until": "parse_stopping_rule",
     },
-    "capray.sweep.axes": {
+    "capray.sweep.specification.axes": {
         "ELSEWHERE": "NON_AXIS_FIELDS",
         "PARTS": "SCENARIO_PARTS",
         "Place": "AxisTarget",
@@ -279,7 +279,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "put": "apply_axis_values",
         "refuse_nowhere": "validate_axis",
     },
-    "capray.sweep.comparable_spec": {
+    "capray.sweep.specification.comparable_spec": {
         "with_more_seeds": "spec_with_larger_seed_count",
         "TOLD": "DISPLAY_FIELDS",
         "deciding": "without_display_fields",
@@ -299,12 +299,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "points_of": "group_by_point",
         "unmeasured": "find_metrics_missing_from_second_table",
     },
-    "capray.sweep.export_tables": {
+    "capray.sweep.storage.export_tables": {
         "PLACE": "COORDINATE_COLUMNS",
         "USUAL": "COMMON_METRICS",
         "schema_of": "infer_table_schema",
     },
-    "capray.sweep.extend_seeds": {
+    "capray.sweep.validity.extend_seeds": {
         "as_begun": "keep_stored_fixed_seed_count",
         "begin_with_fewer": "reuse_trials_of_fewer_seeds",
     },
@@ -324,7 +324,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "with_more": "add_metrics_and_axes_to_sweep",
         "without_news": "spec_without_display_names_and_unused_fields",
     },
-    "capray.sweep.import_runs": {
+    "capray.sweep.storage.import_runs": {
         "FIELDS": "RUN_FIELDS",
         "Run": "RecordedRun",
         "foreign_record": "record_from_history",
@@ -335,15 +335,15 @@ RENAMED: dict[str, dict[str, str]] = {
         "runs_of": "runs_listed_in_manifest",
         "shown_runs": "iter_first_record_per_label",
     },
-    "capray.sweep.workload_and_fault_spec": {"faults_asked": "planned_fault_windows"},
-    "capray.sweep.provenance": {
+    "capray.sweep.specification.workload_and_faults": {"faults_asked": "planned_fault_windows"},
+    "capray.sweep.validity.provenance": {
         "capray_digest": "capray_source_digest",
         "made_of": "build_provenance",
         "sources_of": "custom_policy_source_files",
     },
     "capray.sweep.validity.row_comparison": {"first_change": "describe_first_row_difference"},
     "capray.sweep.validity.verification": {"one_of_each": "cheapest_trial_per_configuration"},
-    "capray.sweep.trial_replay": {"toml": "format_toml"},
+    "capray.sweep.running.trial_replay": {"toml": "format_toml"},
     "capray.sweep.results": {
         "ANEW": "NEW_DIRECTORY_HINT",
         "Again": "RerunTrial",
@@ -368,7 +368,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "tidy": "round_significant",
     },
     "capray.sweep.storage.manifest": {"FIRST": "LABEL_SAMPLE_SIZE"},
-    "capray.sweep.study_registry": {
+    "capray.sweep.specification.study_registry": {
         "mistakes_named": "convert_study_errors_to_input_errors",
         "module_of": "import_study_module",
         "study_named": "load_study",
@@ -385,7 +385,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "numbers_of": "evaluate_user_measures",
         "with_own": "row_builder_with_user_measures",
     },
-    "capray.ray_actors.user_files.user_sources": {
+    "capray.user_files.user_sources": {
         "PLAIN": "IGNORED_TOKENS",
         "sources_from": "read_module_and_local_import_sources",
         "sources_of_main": "extract_definitions_from_main_script",

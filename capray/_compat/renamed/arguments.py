@@ -25,7 +25,7 @@ _SETUP = {"setup": "overrides"}
 _MOMENT = {"moment": "event"}
 _MOMENTS = {"moments": "events"}
 RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
-    "capray.policies.cassandra.conditions": {"with_expiry": {"asked": "value_and_ttl"}},
+    "capray.policies.cassandra.coordinator.conditions": {"with_expiry": {"asked": "value_and_ttl"}},
     "capray.policies.zookeeper.zab_messages": {"is_majority_mask": {"voters": "server_mask"}},
     "capray.policies.zookeeper.replica": {"ZooKeeper.is_quorum": {"voters": "server_mask"}},
     "capray.commands.terminal.compare_output": {"print_versus": _TOLD},
@@ -33,7 +33,7 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "comparison_section": _TOLD,
         "write_comparison": _TOLD,
     },
-    "capray.plotting.prose.comparison": {
+    "capray.plotting.comparison.sentences": {
         "NarratedComparison.__new__": {"cut": "partition", "ran": "scope", "said": "headline"}
     },
     "capray.addons.browser.runtime.worker": {"Worker.ask": {"cast": "spec"}},
@@ -56,7 +56,7 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "split_by_cluster": _ASKED,
         "Candidate.__new__": _ASKED,
     },
-    "capray.plotting.figures.violation": {
+    "capray.plotting.single_trial.violation": {
         "draw_violation": {"told": "explanation"},
         "write_violation_figure": {"told": "explanation"},
     },
@@ -113,11 +113,11 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "build_timeline_figure": _TOLD,
     },
     "capray.commands.terminal.check_output": {"print_answer": {"told": "violation"}},
-    "capray.commands.terminal.story_summary": {
+    "capray.commands.terminal.run_output.story_summary": {
         "print_story_summary": _TOLD,
         "raise_if_unexpected": _TOLD,
     },
-    "capray.commands.terminal.transaction_lines": {
+    "capray.commands.terminal.run_output.transaction_lines": {
         "with_transactions": {"asked": "first_attempts"}
     },
     "capray.addons.play.animation.anomalies": {"snapshot_time_us": {"asked": "invoked_us"}},
@@ -148,20 +148,22 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.record.importers.reject_unused_columns": {
         "check_unused_columns": {"told": "column_mapping"}
     },
-    "capray.plotting.figures.static.canvas": {
+    "capray.plotting.drawing.canvas": {
         "wrap_evenly": {"said": "text"},
         "Drawing.title": {"said": "content"},
         "Drawing.text": {"said": "content"},
         "Drawing.go_on": {"said": "content"},
     },
-    "capray.plotting.figures.static.transaction_cycle": {
+    "capray.plotting.single_trial.transaction_cycle": {
         "draw_transaction_cycle": {"told": "explanation"}
     },
     "capray.plotting.pages.run_page": {"write_run": {"asked": "fault_details"}},
-    "capray.plotting.pages.trial_section": {"trial_section": {"asked": "fault_details"}},
-    "capray.plotting.prose.story_formatting": {"print_story": _TOLD},
-    "capray.plotting.prose.trial": {"summarize_trial": {"asked": "fault_details"}},
-    "capray.plotting.prose.trial_faults": {"describe_trial_faults": {"asked": "fault_details"}},
+    "capray.plotting.pages.report_sections.trial_section": {
+        "trial_section": {"asked": "fault_details"}
+    },
+    "capray.explaining.trial.story_formatting": {"print_story": _TOLD},
+    "capray.explaining.trial.summary": {"summarize_trial": {"asked": "fault_details"}},
+    "capray.explaining.trial.faults": {"describe_trial_faults": {"asked": "fault_details"}},
     "capray.addons.searching.counterexample": {
         "make_counterexample": {"said": "complaint"},
         "minimize_counterexample": {"said": "original_complaint"},
@@ -195,18 +197,20 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "MitigationCell.__new__": {"said": "result"},
         "MitigationTable.__new__": {"says": "summary"},
     },
-    "capray.plotting.figures.static.by_duration": {"PanelLine.__new__": {"said": "tooltip"}},
+    "capray.plotting.headline_figure.by_duration": {"PanelLine.__new__": {"said": "tooltip"}},
     "capray.plotting.pages.html": {
         "Status.__new__": {"said": "message"},
         "page_text": {"said": "overline"},
     },
-    "capray.plotting.prose.requests": {
+    "capray.explaining.violation.requests": {
         "RequestLine.__new__": {"asked": "invocation"},
         "NarratedRequest.__new__": {"guilty": "highlighted"},
     },
-    "capray.plotting.prose.violation": {"Explanation.__new__": {"guilty": "highlighted"}},
-    "capray.plotting.data.request_tallies": {"OutcomeRow.__new__": {"asked": "requests"}},
-    "capray.plotting.data.summary_by_side": {"OutcomeShares.__new__": {"asked": "has_requests"}},
+    "capray.explaining.violation.linearizability": {
+        "Explanation.__new__": {"guilty": "highlighted"}
+    },
+    "capray.explaining.trial.request_tallies": {"OutcomeRow.__new__": {"asked": "requests"}},
+    "capray.plotting.points.summary_by_side": {"OutcomeShares.__new__": {"asked": "has_requests"}},
     "capray.scenario.fault_kinds.base": {
         "FaultWording.__new__": {"said": "clause"},
         "FaultTemplate.__new__": {"said": "description"},
@@ -218,7 +222,7 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
     "capray.addons.builtin_studies.mongodb.real_data": {
         "MeasurementSource.__new__": {"says": "description"}
     },
-    "capray.addons.builtin_studies.partial_partition_outcomes": {
+    "capray.addons.builtin_studies.partial_partition.outcomes": {
         "Shape.__new__": {"said": "source_name"}
     },
     "capray.addons.why.narrate_events": {"NarratedEvent.__new__": {"said": "description"}},

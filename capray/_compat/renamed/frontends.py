@@ -86,44 +86,44 @@ RENAMED: dict[str, dict[str, str]] = {
         "print_told": "print_story_result",
     },
     "capray.commands.search": {"Line": "SearchProgress", "search_and_tell": "search_and_print"},
-    "capray.commands.support.experiment_script_cli": {
+    "capray.commands.support.scripts.experiment_script_cli": {
         "where": "engine_config_from_args",
         "with_directory": "apply_script_options",
     },
-    "capray.commands.support.live_page_process": {
+    "capray.commands.support.sweeps.live_page_process": {
         "Drawer": "LivePageRenderer",
         "Lines": "SweepStatusReader",
         "told": "status_words",
         "watch": "render_until_done",
     },
-    "capray.commands.support.narrate_story": {
+    "capray.commands.support.trials.narrate_story": {
         "run_here": "simulate_in_process",
         "tell": "narrate_story",
     },
-    "capray.commands.support.sweep_options": {
+    "capray.commands.support.sweeps.sweep_options": {
         "place_of": "resolve_name_and_directory",
         "where_of": "engine_config_from_options",
     },
-    "capray.commands.support.trial_options": {
+    "capray.commands.support.trials.trial_options": {
         "Cut": "FaultOptions",
         "given": "drop_unset_options",
         "named_trial": "trial_from_options",
         "need": "require_parent_option",
     },
     "capray.commands.sweep_progress_and_report": {"run_shown": "run_sweep_with_progress"},
-    "capray.sweep.progress": {"spanned": "format_time_left"},
+    "capray.sweep.running.progress": {"spanned": "format_time_left"},
     "capray.commands.terminal.check_output": {"formal": "format_proof", "GUILTY": "VIOLATION_MARK"},
-    "capray.commands.terminal.single_trial_table": {"page_of": "format_trial_table"},
+    "capray.commands.terminal.run_output.single_trial_table": {"page_of": "format_trial_table"},
     "capray.commands.terminal.stdout": {
         "Answers": "MainThreadStdout",
         "unread": "handle_closed_stdout",
     },
-    "capray.commands.terminal.story_summary": {
+    "capray.commands.terminal.run_output.story_summary": {
         "print_end": "print_story_summary",
         "refuse_unexpected": "raise_if_unexpected",
     },
     "capray.commands.terminal.nine_database_table": {"lines_of": "format_sweep_table"},
-    "capray.commands.terminal.trial_summary": {
+    "capray.commands.terminal.run_output.trial_summary": {
         "describe": "print_trial_summary",
         "faults": "describe_fault_windows",
         "once": "format_whole_trial_rows",

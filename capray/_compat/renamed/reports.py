@@ -3,7 +3,7 @@
 RENAMED: dict[str, dict[str, str]] = {
     "capray._compat.legacy_headline_dots": {"draw_cut": "draw_headline_dots"},
     "capray._compat.legacy_trial_prose": {"one_truth": "describe_linearizability"},
-    "capray.plotting.fault_caveats": {
+    "capray.explaining.trial.fault_caveats": {
         "asked_of": "extract_fault_details",
         "never_begun": "describe_untriggered_faults",
     },
@@ -14,12 +14,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "keep_figures": "store_custom_figures",
         "kept_figures": "load_custom_figures",
     },
-    "capray.plotting.data.cap_points": {
+    "capray.plotting.points.cap_points": {
         "Place": "CapPoint",
         "pair": "estimate_cap_pair",
         "place": "estimate_cap_point",
     },
-    "capray.plotting.figures.files": {
+    "capray.plotting.export.files": {
         "Look": "PictureFormat",
         "can_picture": "has_kaleido",
         "ending": "resolve_file_format",
@@ -27,12 +27,12 @@ RENAMED: dict[str, dict[str, str]] = {
         "still": "to_static_dict",
         "write_drawn": "write_svg_or_html",
     },
-    "capray.plotting.figures.for_print": {"printed_figures": "build_print_figures"},
+    "capray.plotting.export.for_print": {"printed_figures": "build_print_figures"},
     "capray._compat.legacy_cap_plane": {
         "plane": "build_cap_plane_dict",
         "signature": "plot_cap_plane",
     },
-    "capray.plotting.figures.interactive.label_placement": {
+    "capray.plotting.drawing.label_placement": {
         "Spot": "LabelPosition",
         "box_of": "bounding_box",
         "groups_of": "group_overlapping_marks",
@@ -50,8 +50,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "asks_for_times": "is_timeout_sweep",
         "times_figure": "plot_outage_vs_timeout",
     },
-    "capray.plotting.figures.interactive.spacetime": {"plain_spacetime": "build_spacetime_dict"},
-    "capray.plotting.figures.interactive.style": {
+    "capray.plotting.single_trial.spacetime": {"plain_spacetime": "build_spacetime_dict"},
+    "capray.plotting.drawing.style": {
         "Choice": "MenuChoice",
         "Look": "LineStyle",
         "as_text": "escape_for_plotly",
@@ -76,13 +76,13 @@ RENAMED: dict[str, dict[str, str]] = {
         "by_size": "plot_by_cluster_size",
         "further_figures": "plot_detail_figures",
     },
-    "capray.plotting.figures.interactive.timeline": {
+    "capray.plotting.single_trial.timeline": {
         "Tick": "OutcomeStyle",
         "lanes": "lane_order",
         "plain_timeline": "build_timeline_dict",
         "sides": "side_names_by_node",
     },
-    "capray.plotting.figures.static.by_duration": {
+    "capray.plotting.headline_figure.by_duration": {
         "Line": "PanelLine",
         "Place": "PanelSubject",
         "by_length": "draw_duration_panels",
@@ -90,36 +90,36 @@ RENAMED: dict[str, dict[str, str]] = {
         "sheet": "tile_panels",
         "what_copies_allow": "draw_bound_panels",
     },
-    "capray.plotting.figures.static.canvas": {
+    "capray.plotting.drawing.canvas": {
         "even_lines": "wrap_evenly",
         "for_any_window": "render_responsive",
         "four_looks": "render_svg_versions",
     },
-    "capray.plotting.figures.static.headline_dots": {
+    "capray.plotting.headline_figure.dots": {
         "Block": "DotBlock",
         "Dots": "DotsDrawing",
         "Form": "DotLayout",
         "outcomes": "assign_dot_outcomes",
         "SAID": "AVAILABLE_LABEL_PX",
     },
-    "capray.plotting.figures.static.message_outcomes_by_config": {
+    "capray.plotting.study_reports.message_outcomes_by_config": {
         "Fate": "MessageOutcomes",
         "Messages": "MessagesDrawing",
     },
-    "capray.plotting.figures.static.request_strips": {
+    "capray.plotting.single_trial.request_strips": {
         "Strips": "StripsDrawing",
         "SAID": "OUTCOME_LABELS",
     },
-    "capray.plotting.figures.static.settings_side_by_side": {
+    "capray.addons.choose.settings_side_by_side": {
         "Choice": "SettingsGridDrawing",
         "Column": "MeasureBars",
         "Settings": "SettingsGrid",
         "draw_choice": "draw_settings_grid",
     },
-    "capray.plotting.figures.static.transaction_cycle": {"draw_circle": "draw_transaction_cycle"},
+    "capray.plotting.single_trial.transaction_cycle": {"draw_circle": "draw_transaction_cycle"},
     "capray._compat.legacy_evidence_timeline": {"evidence_of": "plot_record_violation"},
-    "capray.plotting.data.record_violation": {"told_of": "explain_record_violation"},
-    "capray.plotting.figures.violation": {
+    "capray.explaining.violation.record_violation": {"told_of": "explain_record_violation"},
+    "capray.plotting.single_trial.violation": {
         "draw_told": "draw_violation",
         "write_told": "write_violation_figure",
     },
@@ -130,7 +130,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "plain": "strip_markup",
         "untitled": "split_off_title",
     },
-    "capray.plotting.pages.first_screen": {
+    "capray.plotting.pages.report_sections.first_screen": {
         "Answer": "SweepOverview",
         "answer": "build_sweep_overview",
         "in_order": "merge_durations",
@@ -143,23 +143,23 @@ RENAMED: dict[str, dict[str, str]] = {
         "plot": "embed_plot",
         "unpacked": "extract_embedded_data",
     },
-    "capray.plotting.pages.labels_and_captions": {
+    "capray.plotting.pages.report_sections.labels_and_captions": {
         "Measured": "MeasureColumn",
         "numbers_of": "select_measure_columns",
     },
     "capray.plotting.pages.run_page": {"ToldStory": "StorySection"},
-    "capray.plotting.pages.summary_table": {"numbers": "render_summary_table"},
+    "capray.plotting.pages.report_sections.summary_table": {"numbers": "render_summary_table"},
     "capray.plotting.pages.sweep_page": {
         "shown_cut": "summarize_default_partition",
         "shown_cuts": "summarize_default_and_sizes",
         "with_names": "add_display_names",
     },
-    "capray.plotting.pages.theory_section": {
+    "capray.plotting.pages.report_sections.theory_section": {
         "expectations": "render_expectations",
         "some_of": "format_coverage_note",
         "theorem": "render_theorem_verdict",
     },
-    "capray.plotting.pages.trial_section": {
+    "capray.plotting.pages.report_sections.trial_section": {
         "Figure": "SerializedFigure",
         "Shown": "DisplayedTrial",
         "closer_look": "plot_trial_details",
@@ -168,8 +168,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "strips_of": "draw_request_strips",
         "variety": "outcome_entropy",
     },
-    "capray.plotting.pages.trial_table": {"points": "average_rows_by_point"},
-    "capray.plotting.data.plot_series": {
+    "capray.plotting.pages.report_sections.trial_table": {"points": "average_rows_by_point"},
+    "capray.plotting.points.plot_series": {
         "LogLike": "SymlogScale",
         "by_history": "history_only_column",
         "called": "names_by_label",
@@ -187,26 +187,24 @@ RENAMED: dict[str, dict[str, str]] = {
         "value": "measure_value",
         "within": "clamp_interval",
     },
-    "capray.plotting.prose.comparison": {"Versus": "NarratedComparison"},
+    "capray.plotting.comparison.sentences": {"Versus": "NarratedComparison"},
     "capray._compat.legacy_comparison": {
         "TOLD": "SUMMARY_METRICS",
         "names_of": "name_compared_results",
         "tell": "narrate_comparison",
     },
-    "capray.plotting.prose.headline": {
+    "capray.plotting.headline_figure.sentences": {
         "in_words": "spell_out_duration",
         "what_broke": "describe_summarized_faults",
     },
-    "capray.plotting.prose.isolation_violation": {
-        "tell_transactions": "narrate_isolation_violation"
-    },
-    "capray.plotting.prose.log_violation": {"tell_log": "narrate_log_violation"},
-    "capray.plotting.prose.outage": {"unserved": "describe_gap"},
-    "capray.plotting.prose.policy_explanations": {
+    "capray.explaining.violation.isolation": {"tell_transactions": "narrate_isolation_violation"},
+    "capray.explaining.violation.append_only_log": {"tell_log": "narrate_log_violation"},
+    "capray.explaining.trial.outage": {"unserved": "describe_gap"},
+    "capray.plotting.headline_figure.policy_explanations": {
         "Facts": "PartitionFacts",
         "reason": "explain_behaviour",
     },
-    "capray.plotting.prose.requests": {
+    "capray.explaining.violation.requests": {
         "Request": "RequestLine",
         "Told": "NarratedRequest",
         "answered": "describe_response",
@@ -217,7 +215,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "shown": "describe_value",
         "who": "process_name",
     },
-    "capray.plotting.prose.story_formatting": {
+    "capray.explaining.trial.story_formatting": {
         "Line": "StoryLine",
         "Told": "NarratedStory",
         "cut_words": "format_partition",
@@ -225,38 +223,38 @@ RENAMED: dict[str, dict[str, str]] = {
         "show_nodes": "format_node_values",
         "wrong_words": "format_anomaly_suffix",
     },
-    "capray.plotting.prose.sweep_faults": {
+    "capray.plotting.captions.sweep_faults": {
         "in_words": "describe_faults",
         "own_faults": "describe_sweep_faults",
         "parted": "describe_partition",
     },
-    "capray.plotting.prose.trial": {
+    "capray.explaining.trial.summary": {
         "Met": "OutcomePhase",
         "Trial": "TrialSummary",
         "in_words": "describe_trial",
         "phases_of": "find_outcome_phases",
         "trial_of": "summarize_trial",
     },
-    "capray.plotting.prose.trial_faults": {
+    "capray.explaining.trial.faults": {
         "Asked": "FaultDetails",
         "Broke": "FaultWording",
         "what_broke": "describe_trial_faults",
         "words_of": "fault_wording",
         "UNASKED": "NO_FAULT_DETAILS",
     },
-    "capray.plotting.prose.violation": {
+    "capray.explaining.violation.linearizability": {
         "Case": "ViolationContext",
         "Found": "Explanation",
         "as_known": "operation_as_of",
         "tell": "narrate_violation",
     },
-    "capray.plotting.data.request_tallies": {
+    "capray.explaining.trial.request_tallies": {
         "Request": "RequestOutcome",
         "Row": "OutcomeRow",
         "Rows": "TrialRows",
         "row_of": "tally_requests",
     },
-    "capray.plotting.data.summary_by_database": {
+    "capray.plotting.headline_figure.summary_by_database": {
         "Cut": "PartitionSummary",
         "Served": "OutcomeShares",
         "Side": "SideSummary",

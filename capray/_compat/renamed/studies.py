@@ -225,8 +225,8 @@ RENAMED: dict[str, dict[str, str]] = {
         "places": "build_pacelc_points",
         "told": "answers_as_json",
     },
-    "capray.addons.builtin_studies.partial_partition_outcomes": {"Cell": "OutcomeCell"},
-    "capray.addons.builtin_studies.partial_partition_report": {
+    "capray.addons.builtin_studies.partial_partition.outcomes": {"Cell": "OutcomeCell"},
+    "capray.addons.builtin_studies.partial_partition.report": {
         "Frame": "TableLayout",
         "answer": "summarize_outcomes",
         "said": "format_outcome_cell",
@@ -260,7 +260,7 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.addons.builtin_studies.postgres_failover.real_data": {"Real": "RealMeasurement"},
     "capray.addons.builtin_studies.postgres_failover.trial_metrics": {"back": "rejoin_time_s"},
     "capray._compat.legacy_postgres_study": {"differences": "mismatch_section"},
-    "capray.addons.builtin_studies.raft_answers": {
+    "capray.addons.builtin_studies.raft.answers": {
         "answer_rows": "answers",
         "in_two_steps": "add_pilot_stage",
         "measured": "measure_election",
@@ -279,7 +279,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "split_vote": "make_split_vote_variant",
         "staged": "make_staged_variant",
     },
-    "capray.addons.builtin_studies.raft_report": {"medians": "describe_medians", "page_of": "page"},
+    "capray.addons.builtin_studies.raft.report": {"medians": "describe_medians", "page_of": "page"},
     "capray.experiments.real_servers": {
         "as_published": "comparable_measurements",
         "as_set_up": "recorded_configuration",
@@ -288,21 +288,21 @@ RENAMED: dict[str, dict[str, str]] = {
         "length_of_cut": "pad_partition_duration",
         "system": "resolve_system",
     },
-    "capray.addons.builtin_studies.real_servers_report": {
+    "capray.addons.builtin_studies.real_server_runs.report": {
         "further_runs": "repeat_run_columns",
         "interval": "median_interval",
         "page_of": "page",
     },
-    "capray.addons.builtin_studies.real_servers_data": {"measured_again": "repeat_measurement"},
-    "capray.addons.builtin_studies.real_servers_figure": {"Kind": "MarkerKind"},
-    "capray.addons.builtin_studies.redis_answers": {
+    "capray.addons.builtin_studies.real_server_runs.data": {"measured_again": "repeat_measurement"},
+    "capray.addons.builtin_studies.real_server_runs.figure": {"Kind": "MarkerKind"},
+    "capray.addons.builtin_studies.redis.answers": {
         "Split": "SplitBrainModel",
         "of_cut": "answers_for_duration",
         "split_of": "build_split_brain_model",
     },
-    "capray.addons.builtin_studies.members_outcomes": {"Case": "ReplacementCase"},
+    "capray.addons.builtin_studies.member_replacement.outcomes": {"Case": "ReplacementCase"},
     "capray.experiments.members": {"Store": "StoreConfig"},
-    "capray.addons.builtin_studies.members_report": {"cell": "format_case_cell"},
+    "capray.addons.builtin_studies.member_replacement.report": {"cell": "format_case_cell"},
     "capray.addons.builtin_studies.transactions.configurations": {
         "SETUPS": "CONFIGURATIONS",
         "Setup": "Configuration",
@@ -325,7 +325,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "chosen": "tick_and_limit_pairs",
         "cuts": "partition_durations",
     },
-    "capray.addons.builtin_studies.zookeeper_metrics": {
+    "capray.addons.builtin_studies.zookeeper.metrics": {
         "of_point": "answers_for_point",
         "serves": "minority_serving_time_s",
     },

@@ -178,8 +178,8 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
     import plotly.graph_objects as go
     from plotly.subplots import make_subplots
 
-    from capray.plotting.figures.files import write_figure
-    from capray.plotting.figures.interactive.style import COLOURS, apply_common_layout
+    from capray.plotting.drawing.style import COLOURS, apply_common_layout
+    from capray.plotting.export.files import write_figure
 
     page = make_subplots(rows=2, cols=3, vertical_spacing=0.16, horizontal_spacing=0.08)
     for column, (against, points) in enumerate(found.items(), 1):

@@ -10,13 +10,13 @@ import plotly.graph_objects as go
 
 from capray.common.theme import LINES, format_count, join_names
 from capray.errors import duration_us
-from capray.plotting.data.plot_series import SymlogScale
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     apply_common_layout,
     assign_line_styles,
     dodge,
     legend_room,
 )
+from capray.plotting.points.plot_series import SymlogScale
 from capray.plotting.study_reports.drawing import (
     ColouredCell,
     describe_trial_count,

@@ -9,13 +9,13 @@ from __future__ import annotations
 from typing import Any
 
 from capray.common.theme import LIGHT
-from capray.plotting.figures.static.canvas import Drawing
-from capray.plotting.figures.static.request_strips import StripsDrawing
-from capray.plotting.prose.trial import summarize_trial
+from capray.explaining.trial.summary import summarize_trial
+from capray.plotting.drawing.canvas import Drawing
+from capray.plotting.single_trial.request_strips import StripsDrawing
 from capray.sweep.results import Results
+from capray.sweep.running.trial_replay import replay
 from capray.sweep.study_framework.scripts import load_script
 from capray.sweep.study_framework.study import Study
-from capray.sweep.trial_replay import replay
 
 _script = load_script("two_nodes")
 STUDY: Study = _script.STUDY

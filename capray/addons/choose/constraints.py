@@ -26,7 +26,7 @@ from capray.measures.conditions import (
 )
 from capray.measures.measure import DEFINITIONS, find_column, unknown_metric
 from capray.measures.readings import NEVER, Metrics, Reading, combine, read
-from capray.sweep.adaptive_seeds import standard_metric_names
+from capray.sweep.running.adaptive_seeds import standard_metric_names
 from capray.sweep.stats import round_significant
 
 FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")

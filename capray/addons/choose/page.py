@@ -17,22 +17,22 @@ from capray.addons.choose.comparison_metrics import (
     is_single_partition,
 )
 from capray.addons.choose.recommended_settings import ConfigSnippet, Recommendation, SettingRow
+from capray.addons.choose.settings_side_by_side import (
+    MeasureBars,
+    SettingsGrid,
+    draw_settings_grid,
+)
 from capray.addons.choose.trials import CandidateTrials
 from capray.addons.html_page import html_page
 from capray.common.display_table import DisplayTable, TableCell
 from capray.common.plain_data import Row
 from capray.common.theme import make_units_nonbreaking
 from capray.errors import show_us
-from capray.plotting.data.summary_by_database import (
+from capray.plotting.drawing.canvas import PAGE, render_responsive
+from capray.plotting.headline_figure.summary_by_database import (
     DatabaseSummary,
     PartitionSummary,
     summarize_partition,
-)
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
-from capray.plotting.figures.static.settings_side_by_side import (
-    MeasureBars,
-    SettingsGrid,
-    draw_settings_grid,
 )
 
 WRONG = {count.head for count in (LOST, OLD, OLD_WHILE_CUT)}

@@ -7,9 +7,9 @@ from typing import Any
 
 from capray.addons.choose.constraints import parse_constraint
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.describe import as_json
-from capray.addons.configs.fault_table import build_fault_table
-from capray.addons.configs.requirements import accept_unmodelled_keys
+from capray.addons.configs.table_of_faults.describe import as_json
+from capray.addons.configs.table_of_faults.fault_table import build_fault_table
+from capray.addons.configs.table_of_faults.requirements import accept_unmodelled_keys
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 
 

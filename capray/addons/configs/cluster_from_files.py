@@ -1,10 +1,10 @@
 """Turn configuration files into a policy, a number of nodes and settings.
 
-The reader parses the files into sections, and `reading/selection.py` selects one product or refuses the
-files. The product's `ConfigFormat` then prepares the sections, `reading/conversion.py` converts
-their keys, and the format adds the nodes, the roles and the defaults. Two checks keep the answer
-from resting on a guess: `reading/servers.py` compares the servers, and `reading/mentions.py` searches
-the raw text for keys that no parser has read.
+The package `file_formats` parses the files into sections, and the other steps are in `effective_keys`.
+`selection.py` selects one product or refuses the files. The product's `ConfigFormat` then prepares
+the sections, `conversion.py` converts their keys, and the format adds the nodes, the roles and the
+defaults. Two checks keep the answer from resting on a guess: `servers.py` compares the servers, and
+`mentions.py` searches the raw text for keys that no parser has read.
 """
 
 from __future__ import annotations
@@ -17,24 +17,27 @@ from typing import Any
 
 from capray.addons.configs.cluster import ClusterConfig, Draft
 from capray.addons.configs.contradictions import report_guessed_count
-from capray.addons.configs.entries import Entry, Place, Section
-from capray.addons.configs.parsing.containers import UNSEEN_SETTINGS
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.parse_file import parse_files
-from capray.addons.configs.parsing.proxies import describe_proxies
-from capray.addons.configs.products import formats, policy_for_settings
-from capray.addons.configs.reading.conversion import convert_entries, list_other_keys
-from capray.addons.configs.reading.images import drop_ignored_variables
-from capray.addons.configs.reading.mentions import count_explanations, report_unread_mentions
-from capray.addons.configs.reading.mounted_files import drop_unused_config_maps, follow_mounts
-from capray.addons.configs.reading.planned_stops import read_planned_stops
-from capray.addons.configs.reading.selection import select_product
-from capray.addons.configs.reading.servers import (
+from capray.addons.configs.effective_keys.conversion import convert_entries, list_other_keys
+from capray.addons.configs.effective_keys.images import drop_ignored_variables
+from capray.addons.configs.effective_keys.mentions import count_explanations, report_unread_mentions
+from capray.addons.configs.effective_keys.mounted_files import (
+    drop_unused_config_maps,
+    follow_mounts,
+)
+from capray.addons.configs.effective_keys.planned_stops import read_planned_stops
+from capray.addons.configs.effective_keys.selection import select_product
+from capray.addons.configs.effective_keys.servers import (
     compare_servers,
     drop_namesakes,
     keep_one_server_per_pod,
 )
-from capray.addons.configs.reading.spellings import drop_misspelled_keys
+from capray.addons.configs.effective_keys.spellings import drop_misspelled_keys
+from capray.addons.configs.entries import Entry, Place, Section
+from capray.addons.configs.file_formats.containers import UNSEEN_SETTINGS
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.parse_file import parse_files
+from capray.addons.configs.file_formats.proxies import describe_proxies
+from capray.addons.configs.products import formats, policy_for_settings
 from capray.addons.configs.set_options import scenario_settings_as_pairs, translate_set_options
 from capray.addons.configs.source import Source, source_of, with_source
 from capray.addons.configs.topology import image_version, keep_largest_cluster

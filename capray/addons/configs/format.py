@@ -15,8 +15,8 @@ from typing import NamedTuple, TypeAlias
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section, normalize
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.topology import complete_plain
 from capray.policies.common.render_config_files import ConfigKey
 

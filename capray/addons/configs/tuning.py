@@ -24,14 +24,14 @@ from capray.addons.configs.advice import advice_of
 from capray.addons.configs.advice.checked_lines import checked_lines
 from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, simulate_manual_promotion
-from capray.addons.configs.requirements import (
+from capray.addons.configs.source import replace_fields
+from capray.addons.configs.table_of_faults.fault_table import FaultTable, simulate_manual_promotion
+from capray.addons.configs.table_of_faults.requirements import (
     describe_unconfirmed_results,
     why_requirements_cannot_pass,
     with_risks_of_faults,
 )
-from capray.addons.configs.source import replace_fields
-from capray.addons.configs.usual_faults import leader_word
+from capray.addons.configs.table_of_faults.usual_faults import leader_word
 from capray.common.theme import format_duration, join_names
 from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import Scenario, from_dict

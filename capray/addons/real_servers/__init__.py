@@ -8,7 +8,7 @@ implementation in `addons/databases/NAME/real_server.py`. A trial passes through
 2. `engine.py` starts the sandbox (`sandbox.py`), which runs a private Ray cluster.
 3. Each node actor (`node.py`) owns one node's servers and its client, and stops the servers
    cleanly through `clean_stops.py`.
-4. The network actor (`network_actor.py`) connects the nodes through `bridge.py` or `relay.py`,
+4. The network actor (`network_actor.py`) connects the nodes through one of the links in `network/`,
    applies the faults (`real_fault.py`) and assembles the record.
 5. `comparison.py` compares the record with simulated trials by the rule in `agreement.py`, and
    `record/stored_records.py` keeps the record in a results directory.

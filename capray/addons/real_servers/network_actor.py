@@ -23,14 +23,14 @@ from typing import Any
 import msgspec
 import ray
 
-from capray.addons.real_servers.bridge import Bridge
 from capray.addons.real_servers.clean_stops import StopReport
 from capray.addons.real_servers.leadership import read_claim
-from capray.addons.real_servers.namespaces import start_own_session
+from capray.addons.real_servers.network.bridge import Bridge
+from capray.addons.real_servers.network.namespaces import start_own_session
+from capray.addons.real_servers.network.relay import Relay
 from capray.addons.real_servers.node import NodeResult
 from capray.addons.real_servers.plan import TrialPlan
 from capray.addons.real_servers.real_fault import FAULT_BEGINS, HOST_LOST, REQUEST, RealFault
-from capray.addons.real_servers.relay import Relay
 from capray.addons.real_servers.replica_log import add_overwritten_writes
 from capray.addons.real_servers.requirements import cpu_usage_since, read_cpu_ticks
 from capray.record.record import FaultWindow, Operation, RealRun, Record, Version

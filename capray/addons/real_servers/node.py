@@ -33,7 +33,7 @@ from capray.addons.real_servers.database import (
     was_unsent,
 )
 from capray.addons.real_servers.leadership import publish_claim
-from capray.addons.real_servers.namespaces import enter_new_network, start_own_session
+from capray.addons.real_servers.network.namespaces import enter_new_network, start_own_session
 from capray.addons.real_servers.plan import TrialPlan
 from capray.addons.real_servers.replica_log import ReplicaLog
 from capray.addons.real_servers.server_processes import ServerProcesses

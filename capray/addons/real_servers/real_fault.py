@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from msgspec import UNSET
 
-from capray.addons.real_servers.relay import Impairment, Relay
+from capray.addons.real_servers.network.relay import Impairment, Relay
 from capray.record.record import FaultWindow
 from capray.replica import Action, Stream
 from capray.replica.actions import FIRST_PROCESS, POLL_US

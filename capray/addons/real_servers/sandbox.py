@@ -96,7 +96,7 @@ def describe_root_cause(error: BaseException) -> str:
 
 def _drive(caller: Connection) -> None:
     """Set up the sandbox's file system and loopback interface, and run the caller's plans."""
-    from capray.addons.real_servers.namespaces import bring_up
+    from capray.addons.real_servers.network.namespaces import bring_up
 
     plans = caller.recv()
     unix.setsid()

@@ -46,7 +46,7 @@ from capray.policies import load, name_of_policy
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.replica.replica import Replica
 from capray.replica.user_modules import MAIN, name_functions
-from capray.sweep.trial_replay import format_toml
+from capray.sweep.running.trial_replay import format_toml
 
 MEASURED_BY = 2 * BATCH  # A claim is rejected if none of this many trials has its metric.
 ABOUT = {  # For each special workload, the prefixes of the claims that need it.

@@ -39,6 +39,10 @@ from capray.addons.searching.invariant_monitor import Checkable, invariants_of
 from capray.addons.searching.recovery_claim import RECOVERS, check_recovery, excluded_nodes
 from capray.common import vocabulary
 from capray.errors import InputError, invalid_value, show_us, unknown_name
+from capray.explaining.violation.one_sentence import (
+    describe_level_violation,
+    describe_trial_violation,
+)
 from capray.measures import story_expectations
 from capray.measures.applications.logs import lost_records
 from capray.measures.checkers.check import check
@@ -59,7 +63,6 @@ from capray.measures.inputs.replica_version_intervals import KeyVersions, Tombst
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.measure import measure
 from capray.measures.readings import NO_VERSIONS
-from capray.plotting.prose.trial_violation import describe_level_violation, describe_trial_violation
 from capray.policies.profiles import profile_of
 from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.record import Operation, Record

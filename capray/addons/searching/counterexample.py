@@ -45,19 +45,19 @@ from capray.common.atomic_write import clear_links, replace_generated_file, writ
 from capray.common.plain_data import Raw
 from capray.common.vocabulary import claim_name
 from capray.errors import InputError, quote, show_us
+from capray.explaining.trial.unreported_writes import describe_unreported_writes
+from capray.explaining.violation.one_sentence import name_nodes
 from capray.measures.story_expectations import ExpectationResult
-from capray.plotting.data.unreported_writes import describe_unreported_writes
-from capray.plotting.prose.trial_violation import name_nodes
 from capray.policies import POLICIES
-from capray.ray_actors.user_files.user_sources import (
-    MAIN_FILE,
-    extract_definitions_from_main_script,
-)
 from capray.replica import SECOND
 from capray.replica.user_modules import MAIN
 from capray.scenario.stories.story import LETTERS, Story, read_story, story_toml
 from capray.simulation.trial import Trial
-from capray.sweep.trial_replay import format_toml
+from capray.sweep.running.trial_replay import format_toml
+from capray.user_files.user_sources import (
+    MAIN_FILE,
+    extract_definitions_from_main_script,
+)
 
 # The numbers of requests to keep from a race, and the seeds to try for each.
 FEW, SEEDS_TRIED = (6, 12), 60
@@ -425,8 +425,8 @@ def _decisive(claim: str, ended: FinishedTrial) -> int:
 def _draw(find: Counterexample, title: str, file: Path) -> bool:
     """Write a sequence diagram of the violation. Returns False if there is nothing to draw."""
     from capray.addons.searching.diagram import excerpt_violation
-    from capray.plotting.figures.static.sequence_diagram import draw_sequence_diagram
-    from capray.plotting.figures.violation import render_figure_page
+    from capray.plotting.single_trial.sequence_diagram import draw_sequence_diagram
+    from capray.plotting.single_trial.violation import render_figure_page
 
     scenario = parse_scenario_quietly(find.scenario)
     ended = run(msgspec.structs.replace(scenario, trace_us=(0, scenario.end_us)), find.seed)

@@ -2,7 +2,7 @@
 
 A trial of a real protocol sends thousands of heartbeats, so the diagram keeps the requests that
 prove the violation, the requests nearest to them, and the first messages that follow each request.
-`capray.plotting.figures.static.sequence_diagram` draws the result.
+`capray.plotting.single_trial.sequence_diagram` draws the result.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from capray.addons.searching.claims import CLAIMS, check_consistency_level, chec
 from capray.addons.searching.finished_trial import FinishedTrial
 from capray.measures.checkers.linearizability.evidence import shown_operations
 from capray.measures.consistency.list_anomalous_operations import LOST, wrong_answers
-from capray.plotting.figures.static.sequence_diagram import RequestBar, TrialExcerpt
+from capray.plotting.single_trial.sequence_diagram import RequestBar, TrialExcerpt
 from capray.record.operation_kinds import READS, Effect, operations_that
 from capray.record.record import Operation, Record, TraceEvent
 

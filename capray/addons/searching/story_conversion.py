@@ -16,7 +16,7 @@ import msgspec
 
 from capray.addons.searching.generate import Schedule
 from capray.common.plain_data import Raw
-from capray.plotting.prose.trial_violation import name_nodes
+from capray.explaining.violation.one_sentence import name_nodes
 from capray.policies import load as load_policy
 from capray.record.operation_kinds import LOCKS
 from capray.record.record import Operation

@@ -13,9 +13,9 @@ from capray.addons.why.bad_outcomes import ENDS
 from capray.addons.why.describe_findings import explain_bad_outcome, format_event_time
 from capray.addons.why.root_cause_search import ForkResult, Why
 from capray.common.theme import LIGHT, css
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
-from capray.plotting.figures.static.request_strips import StripsDrawing
-from capray.plotting.prose.trial import TrialSummary
+from capray.explaining.trial.summary import TrialSummary
+from capray.plotting.drawing.canvas import PAGE, render_responsive
+from capray.plotting.single_trial.request_strips import StripsDrawing
 from capray.replica import SECOND as S
 
 # The height of the curve in pixels, in the wide and the narrow layout.

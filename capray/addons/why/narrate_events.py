@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from capray.plotting.prose.story_formatting import format_partition
-from capray.plotting.prose.trial_faults import describe_trial_faults
+from capray.explaining.trial.faults import describe_trial_faults
+from capray.explaining.trial.story_formatting import format_partition
 from capray.record.record import Record
 from capray.simulation.events import (
     CONNECTED,

@@ -9,7 +9,7 @@ import msgspec
 from capray.addons.why import Why
 from capray.addons.why.failure_probability_plot import why_section
 from capray.common.plain_data import Row
-from capray.plotting.prose.trial import summarize_trial
+from capray.explaining.trial.summary import summarize_trial
 from capray.record.record import Record
 
 

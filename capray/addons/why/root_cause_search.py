@@ -36,7 +36,7 @@ from capray.addons.why.narrate_events import (
 from capray.addons.why.reseeded_trial_forks import START, ForkRunner
 from capray.common.vocabulary import FAILURES, stored_name
 from capray.errors import unknown_name
-from capray.plotting.prose.trial_violation import describe_trial_violation, name_nodes
+from capray.explaining.violation.one_sentence import describe_trial_violation, name_nodes
 from capray.record.record import Record
 from capray.replica import SECOND as S
 from capray.scenario.faults import Fault

@@ -15,7 +15,7 @@ from textwrap import wrap
 from typing import Any, NamedTuple
 
 from capray.common.theme import DARK, FONT, LIGHT, LOOK, ValueColours, join_names
-from capray.plotting.figures.static.canvas import Drawing
+from capray.plotting.drawing.canvas import Drawing
 
 CLOSING = "One truth, or an answer for everybody. Not both."
 # The duration of each kind of frame, in seconds.

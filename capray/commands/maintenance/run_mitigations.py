@@ -35,18 +35,18 @@ from capray.addons.play.site.mitigations import (
     parse_mitigation_spec,
     settings_of,
 )
-from capray.commands.support.narrate_story import narrate_story, simulate_in_process
+from capray.commands.support.trials.narrate_story import narrate_story, simulate_in_process
 from capray.common.atomic_write import replace_file
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.errors import InputError, duration_us, invalid_value
+from capray.explaining.trial.story_formatting import NarratedStory, StoryLine
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, unit_of
 from capray.measures.inputs.phases import is_ok
 from capray.measures.measure import find_column, measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.plotting.prose.story_formatting import NarratedStory, StoryLine
 from capray.policies import load
 from capray.record.record import Record
 from capray.scenario.parse_settings import fields_of

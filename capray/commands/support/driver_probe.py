@@ -20,7 +20,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from capray.commands.support import live_page
+from capray.commands.support.sweeps import live_page
 from capray.commands.sweep_progress_and_report import sweep_and_report
 from capray.ray_actors.cluster.ray_cluster import start_ray
 from capray.ray_actors.engines.engine import EngineConfig

@@ -42,8 +42,8 @@ def _path(text: str | None) -> Path | None:
 
 def _run(given: Options) -> None:
     from capray.addons.choose.constraints import parse_constraint
-    from capray.commands.support.start_run import TrialSource
-    from capray.commands.support.trial_options import merge_fault_options
+    from capray.commands.support.trials.start_run import TrialSource
+    from capray.commands.support.trials.trial_options import merge_fault_options
     from capray.ray_actors.engines.engine import EngineConfig
 
     faults = merge_fault_options(
@@ -70,8 +70,8 @@ def _run(given: Options) -> None:
 
 
 def _sweep(given: Options) -> None:
-    from capray.commands.support.sweep_axes import parse_sweep_axes
-    from capray.commands.support.sweep_changes import SweepChanges
+    from capray.commands.support.sweeps.sweep_axes import parse_sweep_axes
+    from capray.commands.support.sweeps.sweep_changes import SweepChanges
     from capray.commands.sweep_command import ChosenTrials
     from capray.ray_actors.engines.engine import EngineConfig
     from capray.sweep.grid import points
@@ -101,7 +101,7 @@ def _sweep(given: Options) -> None:
 
 
 def _report(given: Options) -> None:
-    from capray.plotting.figures.files import require_picture_options
+    from capray.plotting.export.files import require_picture_options
 
     require_picture_options(given["figures"], given["width"])
     _require_results([given["directory"]], given["measure"])
@@ -113,7 +113,7 @@ def _compare(given: Options) -> None:
 
 def _require_results(directories: list[str], measures: list[str]) -> None:
     """Raise InputError unless the directories hold results with the metrics of `--measure`."""
-    from capray.commands.support.sweep_axes import split_at_commas
+    from capray.commands.support.sweeps.sweep_axes import split_at_commas
     from capray.sweep.results import Results
     from capray.sweep.storage.rows import resolve_metric_column
 

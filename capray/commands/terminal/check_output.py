@@ -1,6 +1,6 @@
 """Format the output of `capray check`: the verdict, the violating operations and hints.
 
-capray.plotting.prose.violation selects and describes the operations of a violation. This module lays
+capray.explaining.violation.linearizability selects and describes the operations of a violation. This module lays
 them out for a terminal, and also formats the `--proof` and `--json` output.
 """
 
@@ -17,16 +17,16 @@ from rich.text import Text
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import TERMINAL, can_encode, format_duration
+from capray.explaining.violation.append_only_log import describe_log_problem
+from capray.explaining.violation.linearizability import NarratedRequest
+from capray.explaining.violation.proof import describe_evidence, describe_note
+from capray.explaining.violation.weak_levels import describe_weak_violation
 from capray.measures.checkers.append_only_logs import ONE_LOG
 from capray.measures.checkers.linearizability.check import DEFAULT_BUDGET
 from capray.measures.checkers.linearizability.evidence import format_evidence
 from capray.measures.checkers.transactions.anomalies import SESSION_SNAPSHOT, SNAPSHOT
 from capray.measures.checkers.transactions.micro_ops import steps_of
 from capray.measures.checkers.verdict import BUDGET_NOTE, KEY_NOTE, Evidence
-from capray.plotting.prose.log_violation import describe_log_problem
-from capray.plotting.prose.proof import describe_evidence, describe_note
-from capray.plotting.prose.violation import NarratedRequest
-from capray.plotting.prose.weak_violation import describe_weak_violation
 from capray.record.record import Operation
 
 VIOLATION_MARK = "\u25b6"

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.common.plain_data import Row
-from capray.plotting.prose.answer_caveats import describe_answer_caveats
-from capray.plotting.prose.conditions import describe_conditions
+from capray.plotting.captions.answer_caveats import describe_answer_caveats
+from capray.plotting.captions.conditions import describe_conditions
 from capray.plotting.study_reports.page import as_plain_text
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.measured_vs_published import describe_agreement, print_answers

@@ -18,10 +18,10 @@ from capray.commands.terminal.wrap_and_progress import columns
 from capray.common.display_table import DEFAULT_GAP, DisplayTable, TableCell, text_width
 from capray.common.plain_data import Row
 from capray.common.theme import TERMINAL
-from capray.plotting.data.declared_facts import is_nine_database_sweep
-from capray.plotting.data.point_table import PointCell, PointColumn, PointTable
-from capray.plotting.data.sweep_summary import SweepSummary, summarize_sweep
 from capray.plotting.pages.sweep_page import prepare_summary_rows, summarize_default_partition
+from capray.plotting.points.declared_facts import is_nine_database_sweep
+from capray.plotting.sweep_summary.point_table import PointCell, PointColumn, PointTable
+from capray.plotting.sweep_summary.summary import SweepSummary, summarize_sweep
 from capray.sweep.storage.manifest import Manifest
 
 

@@ -26,7 +26,7 @@ def describe_usage_error(error: Any, arguments: Sequence[str], commands: Sequenc
         if option := getattr(error, "option_name", ""):
             hint = suggest_options(context.command.name, option, options_of(context.command))
             if context.command.name == "sweep":
-                from capray.commands.support.sweep_hints import suggest_sweep_option
+                from capray.commands.support.sweeps.sweep_hints import suggest_sweep_option
 
                 hint = suggest_sweep_option(option) or hint
             if hint:

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 
 from capray.common.theme import format_duration
 from capray.errors import show_us
-from capray.plotting.data.unreported_writes import describe_unreported_writes
-from capray.plotting.placements import describe_sampling
-from capray.plotting.prose.trial_faults import FaultDetails
-from capray.plotting.prose.trial_headline import name_fault
+from capray.explaining.trial.faults import FaultDetails
+from capray.explaining.trial.headline import name_fault
+from capray.explaining.trial.placements import describe_sampling
+from capray.explaining.trial.unreported_writes import describe_unreported_writes
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import kind_named

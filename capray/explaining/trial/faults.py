@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from capray.common.theme import format_duration, join_names
+from capray.explaining.trial.story_formatting import is_partial
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.plotting.prose.story_formatting import is_partial
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import FaultWording, kind_named
 

@@ -9,6 +9,17 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from capray.common.theme import format_count, format_duration, percent, with_article
+from capray.explaining.trial.faults import (
+    describe_server_stop,
+    describe_unfinished_restart,
+    fault_wording,
+)
+from capray.explaining.trial.outage import describe_writes_on_both_sides, format_outage
+from capray.explaining.trial.request_tallies import OutcomeRow, tally_requests
+from capray.explaining.trial.story_formatting import is_partial
+from capray.explaining.trial.summary import NONE, WELL, TrialSummary
+from capray.explaining.trial.unreported_writes import explain_unknown_loss
+from capray.explaining.violation.one_sentence import describe_trial_violation
 from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
@@ -16,22 +27,11 @@ from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.readings import IN_SENTENCE, Doubt, Kind, is_unsettled, mark_bound, read
 from capray.measures.service import never_worked
 from capray.measures.service.settling import describe_unsettled
-from capray.plotting.data.applicability import explain_unknown_loss
-from capray.plotting.data.request_tallies import OutcomeRow, tally_requests
-from capray.plotting.prose.outage import describe_writes_on_both_sides, format_outage
-from capray.plotting.prose.story_formatting import is_partial
-from capray.plotting.prose.trial import NONE, WELL, TrialSummary
-from capray.plotting.prose.trial_faults import (
-    describe_server_stop,
-    describe_unfinished_restart,
-    fault_wording,
-)
-from capray.plotting.prose.trial_violation import describe_trial_violation
 from capray.record.record import FaultWindow, Record
 from capray.replica import SECOND
 from capray.scenario.fault_kinds import kind_named
-from capray.sweep.anomalous_trials import describe_other_anomalies
-from capray.sweep.never_worked_text import describe_failed_trial
+from capray.sweep.notes.anomalous_trials import describe_other_anomalies
+from capray.sweep.notes.never_worked_text import describe_failed_trial
 
 Pair = tuple[str, str]  # A label and its text.
 Measurement = Mapping[str, Any]

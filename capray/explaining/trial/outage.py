@@ -12,6 +12,7 @@ from itertools import combinations
 import numpy as np
 
 from capray.common.theme import format_duration, join_names
+from capray.explaining.trial.story_formatting import is_partial
 from capray.measures.inputs.history_columns import with_columns
 from capray.measures.inputs.leadership_spans import leadership_spans, records_by_shard
 from capray.measures.inputs.phases import FaultTimeline, span_of
@@ -29,7 +30,6 @@ from capray.measures.readings import (
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.request_gaps import Outage
 from capray.measures.side_names import name_nodes, name_side_by_nodes, name_side_in_words
-from capray.plotting.prose.story_formatting import is_partial
 from capray.record.record import FaultWindow, Record
 
 SAME_US = 1_000_000  # Outages whose starts and ends differ by less than this are the same outage.

@@ -11,13 +11,13 @@ from collections.abc import Collection, Iterator, Sequence
 
 from capray.common.theme import bracket_qualifier, join_names
 from capray.errors import InputWarning
+from capray.explaining.trial.headline import is_partial_partition
 from capray.measures.side_names import (
     name_nodes,
     name_side_by_nodes,
     name_side_in_words,
     side_order,
 )
-from capray.plotting.prose.trial_headline import is_partial_partition
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.replica.profile import Placement

@@ -1,6 +1,6 @@
 """The timeline of a story as data, and its layout in the terminal.
 
-`capray.commands.support.narrate_story` builds a `NarratedStory` from a trial's record. `capray run`
+`capray.commands.support.trials.narrate_story` builds a `NarratedStory` from a trial's record. `capray run`
 prints it with `print_story`, or as JSON.
 """
 

@@ -16,6 +16,16 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from capray.common.theme import format_count, format_duration, percent
+from capray.explaining.trial.faults import (
+    MOST_PARTS,
+    NO_FAULT_DETAILS,
+    FaultDetails,
+    describe_trial_faults,
+    fault_wording,
+)
+from capray.explaining.trial.request_tallies import OutcomeRow, TrialRows, tally_requests
+from capray.explaining.trial.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414
+from capray.explaining.trial.story_formatting import is_partial
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.consistency.list_anomalous_operations import (
     LOST,
@@ -43,16 +53,6 @@ from capray.measures.readings import Doubt, Kind, Metrics, Reading, read, read_s
 from capray.measures.service.availability import drop_boot_operations, find_boot_ends
 from capray.measures.service.outages import OutageFinder
 from capray.measures.side_names import name_side_by_nodes, name_side_in_words, side_order
-from capray.plotting.data.request_tallies import OutcomeRow, TrialRows, tally_requests
-from capray.plotting.data.request_tallies import RequestOutcome as RequestOutcome  # noqa: PLC0414
-from capray.plotting.prose.story_formatting import is_partial
-from capray.plotting.prose.trial_faults import (
-    MOST_PARTS,
-    NO_FAULT_DETAILS,
-    FaultDetails,
-    describe_trial_faults,
-    fault_wording,
-)
 from capray.record.record import FaultWindow, Operation, Record
 from capray.replica import SECOND as S
 from capray.scenario.fault_kinds import KindsWith

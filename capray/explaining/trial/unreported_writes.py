@@ -1,14 +1,18 @@
-"""Warn that a custom policy's lost writes may be due to a missing call of `Replica.applied`.
+"""Say when lost or unchecked writes may be due to a policy's missing call of `Replica.applied`.
 
-Such writes still count as lost, because a store that acknowledges a write and then drops it leaves
+Unreported writes still count as lost, because a store that acknowledges a write and then drops it leaves
 the same record. The output of a trial and of a search shows the warning.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from capray.measures.checkers.value_equality import canonical
 from capray.measures.inputs.replica_version_intervals import written_value
 from capray.measures.inputs.trial_data import TrialData, trial_data_of
+from capray.measures.readings import NO_VERSIONS, why_loss_is_unknown
 from capray.record.record import Record
 
 
@@ -37,3 +41,11 @@ def describe_unreported_writes(
         'overtaken. See "Reporting what a replica stores" on the manual\'s page own-policy.md.'
     )
     return [note]
+
+
+def explain_unknown_loss(metrics: Mapping[str, Any], policy: str) -> str:
+    """Return why a trial's lost writes are unknown, and name the call that a custom policy lacks."""
+    reason = why_loss_is_unknown(metrics)
+    if reason == NO_VERSIONS and ":" in policy:
+        return f"{reason} (a policy reports them with `applied`)"
+    return reason

@@ -8,6 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from capray.explaining.violation.linearizability import (
+    NarratedRequest,
+    build_request_lines,
+    describe_response,
+    describe_value,
+)
 from capray.measures.checkers.append_only_logs import (
     AFTER_A_READ,
     ANOMALY_TEMPLATES,
@@ -26,12 +32,6 @@ from capray.measures.checkers.append_only_logs import (
 )
 from capray.measures.checkers.problem_templates import parse_problem
 from capray.measures.checkers.value_equality import canonical
-from capray.plotting.prose.violation import (
-    NarratedRequest,
-    build_request_lines,
-    describe_response,
-    describe_value,
-)
 from capray.record.record import Operation
 
 # What a correct log would have done, for each kind of violation.

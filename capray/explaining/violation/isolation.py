@@ -2,7 +2,7 @@
 
 The explanation lists the transactions involved with their relevant reads and writes. For a
 dependency cycle, it says why each transaction must precede the next. `capray check` prints the
-explanation, and `capray.plotting.figures.static.transaction_cycle` draws it.
+explanation, and `capray.plotting.single_trial.transaction_cycle` draws it.
 """
 
 from __future__ import annotations
@@ -11,16 +11,16 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from capray.measures.checkers.transactions.anomalies import REAL_TIME, RW, SESSION, WR, WW
-from capray.measures.checkers.transactions.micro_ops import APPEND, READ, Step, steps_of, verb_of
-from capray.measures.checkers.value_equality import canonical
-from capray.measures.checkers.verdict import Evidence, Link
-from capray.plotting.prose.requests import (
+from capray.explaining.violation.requests import (
     NarratedRequest,
     build_request_lines,
     describe_value,
     process_name,
 )
+from capray.measures.checkers.transactions.anomalies import REAL_TIME, RW, SESSION, WR, WW
+from capray.measures.checkers.transactions.micro_ops import APPEND, READ, Step, steps_of, verb_of
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import Evidence, Link
 from capray.record.record import Operation
 
 MOST_SHOWN = 8  # transactions

@@ -12,10 +12,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.measures.checkers.linearizability.evidence import substitute_process_names
-from capray.measures.checkers.value_equality import canonical
-from capray.measures.checkers.verdict import NEVER_US, Evidence
-from capray.plotting.prose.requests import (
+from capray.explaining.violation.requests import (
     READS,
     NarratedRequest,
     RequestLine,
@@ -25,7 +22,10 @@ from capray.plotting.prose.requests import (
     describe_value,
     quote_value,
 )
-from capray.plotting.prose.weak_violation import describe_weak_violation
+from capray.explaining.violation.weak_levels import describe_weak_violation
+from capray.measures.checkers.linearizability.evidence import substitute_process_names
+from capray.measures.checkers.value_equality import canonical
+from capray.measures.checkers.verdict import NEVER_US, Evidence
 from capray.record.operation_kinds import OVERWRITES
 from capray.record.record import Operation
 

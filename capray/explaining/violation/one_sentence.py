@@ -1,7 +1,7 @@
 """Name one consistency violation of a trial in a single sentence.
 
 `capray run`, `capray why`, `capray search`, stories and the HTML report all use these sentences.
-`capray check` knows only clients and prints a table of operations (`violation.py`), whereas a
+`capray check` knows only clients and prints a table of operations (`linearizability.py`), whereas a
 sentence here names nodes and times. Each sentence is returned as a clause that begins in lower case
 and has no full stop, so that a caller can put it after "not linearizable:" and can replace the
 number in each "node 3" with a name.
@@ -13,6 +13,9 @@ import re
 from collections.abc import Hashable, Sequence
 
 from capray.common.theme import format_count, format_duration, join_names
+from capray.explaining.violation.append_only_log import describe_log_problem
+from capray.explaining.violation.requests import describe_invocation, describe_value
+from capray.explaining.violation.weak_levels import describe_weak_violation
 from capray.measures.applications.bank_anomalies import find_bank_anomalies
 from capray.measures.checkers.append_only_logs import find_worst_violation
 from capray.measures.checkers.linearizability.check import check_linearizable
@@ -30,9 +33,6 @@ from capray.measures.consistency.commuting import (
 )
 from capray.measures.consistency.staleness import stale_reads
 from capray.measures.inputs.trial_data import REGISTER, trial_data_of
-from capray.plotting.prose.log_violation import describe_log_problem
-from capray.plotting.prose.requests import describe_invocation, describe_value
-from capray.plotting.prose.weak_violation import describe_weak_violation
 from capray.record.record import Operation, Record
 
 Ops = Sequence[Operation]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capray.explaining.violation.linearizability import NarratedRequest, narrate_violation
 from capray.measures.checkers.check import infer_initial
 from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.checkers.linearizability.evidence import (
@@ -12,7 +13,6 @@ from capray.measures.checkers.linearizability.evidence import (
 )
 from capray.measures.checkers.specs.builtin import MODELS
 from capray.measures.checkers.verdict import Evidence
-from capray.plotting.prose.violation import NarratedRequest, narrate_violation
 from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.record import Operation, Record
 

@@ -6,8 +6,8 @@ change. `capray check` prints the sentences below instead, and `proof.py` words 
 
 from __future__ import annotations
 
+from capray.explaining.violation.proof import describe_evidence
 from capray.measures.checkers import problem_templates as templates
-from capray.plotting.prose.proof import describe_evidence
 
 # The names in parentheses are those of Bouajjani et al., "On Verifying Causal Consistency", 2017.
 _BAD_PATTERN_SENTENCES = {

@@ -1,7 +1,7 @@
 """The templates of the descriptions in `Evidence.problem` that capray rewords for display.
 
 A description is stored in result tables and printed by `--json`, so it travels as plain text. A
-checker therefore fills in one of these templates, and `capray.plotting.prose` recovers the fields
+checker therefore fills in one of these templates, and `capray.explaining` recovers the fields
 with `parse_problem`. Neither side spells out the words, so the two cannot drift apart.
 """
 

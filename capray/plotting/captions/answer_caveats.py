@@ -13,7 +13,7 @@ from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
 from capray.sweep.grid import points, sweep_from_manifest
-from capray.sweep.never_worked_text import describe_failed_sweep
+from capray.sweep.notes.never_worked_text import describe_failed_sweep
 from capray.sweep.storage.manifest import Manifest
 
 MOST_NAMED = 3  # More configurations than this are counted, with one example.

@@ -1,7 +1,7 @@
 """Describe the conditions under which a sweep's trials ran.
 
 The terminal, the report and the captions all call `describe_conditions`. It reads the facts that
-capray.sweep.trial_conditions stored with each trial, and replays nothing.
+capray.sweep.running.trial_conditions stored with each trial, and replays nothing.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from capray.common.theme import bracket_qualifier, format_count, format_duration
 from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
 from capray.measures.measure import definition_of
 from capray.measures.readings import read, times_an_event
-from capray.plotting.data.metric_titles import join_titles, title_of
-from capray.plotting.data.plot_series import ZONES, names_by_label
-from capray.plotting.data.voters import describe_voters
+from capray.plotting.captions.voters import describe_voters
+from capray.plotting.points.metric_titles import join_titles, title_of
+from capray.plotting.points.plot_series import ZONES, names_by_label
 from capray.policies.profiles import registered_profile
-from capray.sweep.partition_side_sizes import describe_zones, puts_leader_in_minority
-from capray.sweep.trial_conditions import (
+from capray.sweep.running.trial_conditions import (
     Split,
     format_split,
     read_flapping_period_us,
     read_notes,
     read_splits,
 )
+from capray.sweep.specification.partition_side_sizes import describe_zones, puts_leader_in_minority
 
 MOST_NAMED = 2  # More configurations than this are only counted.
 MOST_SPLITS = 6  # Of more splits than this, only the first and the last are given.

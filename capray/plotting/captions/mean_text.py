@@ -13,9 +13,9 @@ from capray.measures.definition import Anomaly
 from capray.measures.directions import find_definition
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.readings import IN_SENTENCE, NO_VALUE, Kind, read, word
-from capray.plotting.data.applicability import stale_reads_apply
-from capray.plotting.data.plot_series import read_point
-from capray.plotting.prose.unsettled_trials import can_grow
+from capray.plotting.captions.unsettled_trials import can_grow
+from capray.plotting.points.applicability import stale_reads_apply
+from capray.plotting.points.plot_series import read_point
 
 if TYPE_CHECKING:
     import polars

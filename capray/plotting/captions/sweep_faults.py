@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capray.common.theme import format_duration
-from capray.plotting.prose.trial_faults import fault_wording
+from capray.explaining.trial.faults import fault_wording
 from capray.record.record import FaultWindow
 from capray.sweep.grid import points, sweep_from_manifest
-from capray.sweep.partition_side_sizes import certain_side_sizes, needs_zones
+from capray.sweep.specification.partition_side_sizes import certain_side_sizes, needs_zones
+from capray.sweep.specification.workload_and_faults import LEADER_ZONE, planned_fault_windows
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.workload_and_fault_spec import LEADER_ZONE, planned_fault_windows
 
 Place = tuple[str, int, str]  # label, cluster size, partition duration
 
@@ -28,7 +28,7 @@ def describe_sweep_faults(manifest: Manifest) -> dict[Place, str]:
 
 def _faults(manifest: Manifest) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
     if manifest.get("kind") == "recorded":
-        from capray.sweep.import_runs import runs_listed_in_manifest
+        from capray.sweep.storage.import_runs import runs_listed_in_manifest
 
         for run in runs_listed_in_manifest(manifest):
             others = [fault for fault in run.faults if fault.kind != "partition"]

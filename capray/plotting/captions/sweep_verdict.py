@@ -8,8 +8,12 @@ from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count
 from capray.measures.findings import findings_of
 from capray.measures.readings import read
-from capray.plotting.data.applicability import is_loss_measurable
-from capray.sweep.anomalous_trials import count_anomalies, describe_anomaly, describe_configuration
+from capray.plotting.points.applicability import is_loss_measurable
+from capray.sweep.notes.anomalous_trials import (
+    count_anomalies,
+    describe_anomaly,
+    describe_configuration,
+)
 
 
 def is_fully_checked(row: Row) -> bool:

@@ -13,8 +13,8 @@ from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.readings import GROWTH_NOTE as GROWTH_NOTE  # noqa: PLC0414  # Scripts import it here.
 from capray.measures.readings import Kind, Metrics, is_unsettled, mark_bound, read_or_provable
-from capray.plotting.data.plot_series import names_by_label
-from capray.sweep.anomalous_trials import has_lost_writes
+from capray.plotting.points.plot_series import names_by_label
+from capray.sweep.notes.anomalous_trials import has_lost_writes
 
 LONGER_TRIALS = "raise the sweep's `after`"
 MOST_NAMED = 3  # More configurations than this are only counted.

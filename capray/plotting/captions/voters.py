@@ -13,13 +13,13 @@ from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names, with_article
 from capray.errors import can_recommend
 from capray.measures.readings import IN_SENTENCE_AS_LENGTH, NODE_OUTAGE, Reading, word
-from capray.plotting.data.plot_series import names_by_label, read_point
-from capray.plotting.prose.mean_text import format_mean_time
+from capray.plotting.captions.mean_text import format_mean_time
+from capray.plotting.points.plot_series import names_by_label, read_point
 from capray.policies.profiles import registered_profile
 from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.specification.voting_nodes import Voters, voters_at
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
-from capray.sweep.voting_nodes import Voters, voters_at
 
 VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
 

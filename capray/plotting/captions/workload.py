@@ -10,9 +10,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from capray.common.theme import format_count, format_duration, percent
-from capray.plotting.prose.sweep_faults import Place
+from capray.plotting.captions.sweep_faults import Place
 from capray.sweep.grid import build_scenario_dict, points, sweep_from_manifest
-from capray.sweep.workload_and_fault_spec import OfferedLoad, offered_load_of_point
+from capray.sweep.specification.workload_and_faults import OfferedLoad, offered_load_of_point
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

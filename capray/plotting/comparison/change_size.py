@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from capray.errors import duration_us
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
-from capray.plotting.data.plot_series import DEFAULT_DEADLINE_US
+from capray.plotting.points.plot_series import DEFAULT_DEADLINE_US
 from capray.sweep.comparison.point_differences import (
     SIDES,
     Line,

@@ -18,10 +18,10 @@ from capray.measures.readings import (
     times_an_event,
     word,
 )
-from capray.plotting.data.applicability import read_loss
-from capray.plotting.data.change_size import is_decided
-from capray.plotting.data.metric_titles import declared_title, title_of
-from capray.plotting.data.point_table import count_linearizable
+from capray.plotting.comparison.change_size import is_decided
+from capray.plotting.points.applicability import read_loss
+from capray.plotting.points.metric_titles import declared_title, title_of
+from capray.plotting.sweep_summary.point_table import count_linearizable
 from capray.sweep.comparison.point_differences import SIDES, Line, is_significant
 from capray.sweep.comparison.verdicts import is_tolerated
 

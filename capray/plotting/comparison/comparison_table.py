@@ -13,8 +13,8 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.readings import Reading, history_only_column, timed_metric_of, times_an_event
-from capray.plotting.data.change_size import change_sizer, is_decided
-from capray.plotting.data.compared_values import average_both, judge_difference, rounds_away
+from capray.plotting.comparison.change_size import change_sizer, is_decided
+from capray.plotting.comparison.compared_values import average_both, judge_difference, rounds_away
 from capray.sweep.comparison.point_differences import (
     Line,
     is_confirmed_regression,

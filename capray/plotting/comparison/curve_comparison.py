@@ -9,18 +9,21 @@ from capray.common.theme import format_count, join_names
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of
 from capray.measures.readings import read, timed_metric_of
-from capray.plotting.data.change_size import is_decided
-from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue, list_compared_values
-from capray.plotting.data.correction_notes import note_corrections
-from capray.plotting.data.curve_axes import (
+from capray.plotting.comparison.change_size import is_decided
+from capray.plotting.comparison.comparison_table import (
+    ComparedPoint,
+    ComparedValue,
+    list_compared_values,
+)
+from capray.plotting.curves.axes import (
     arrange_trials,
     name_own_configurations,
     own_line_label,
     point_of,
 )
-from capray.plotting.data.curve_dimensions import result_name
-from capray.plotting.data.curve_results import PlottedResult, combine_results
-from capray.plotting.data.curves import (
+from capray.plotting.curves.caption import LINEARIZABLE_TRIALS
+from capray.plotting.curves.correction_notes import note_corrections
+from capray.plotting.curves.panels import (
     MOST_OVERLAID,
     Curves,
     Metric,
@@ -29,9 +32,10 @@ from capray.plotting.data.curves import (
     title_for,
     with_all_clients,
 )
-from capray.plotting.data.metric_titles import join_titles
-from capray.plotting.data.summary_by_database import default_size_and_duration
-from capray.plotting.prose.curves_caption import LINEARIZABLE_TRIALS
+from capray.plotting.curves.several_results import PlottedResult, combine_results
+from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
+from capray.plotting.points.curve_dimensions import result_name
+from capray.plotting.points.metric_titles import join_titles
 from capray.record.stored_records import is_real
 from capray.sweep.comparison.verdicts import is_damage
 from capray.sweep.storage.manifest import NO_MANIFEST

@@ -1,6 +1,6 @@
 """Write the table of `capray compare` and the sentences around it, for the terminal and the page.
 
-`capray.sweep.compare` tests the differences, and `plotting/data/comparison_table.py` chooses the rows.
+`capray.sweep.compare` tests the differences, and `plotting/comparison/comparison_table.py` chooses the rows.
 """
 
 from __future__ import annotations
@@ -11,19 +11,22 @@ from typing import NamedTuple
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import unit_of
 from capray.measures.readings import OMISSION_MARK, explain_bounds
-from capray.plotting.data.change_size import censored_change, is_decided
-from capray.plotting.data.compared_values import (
+from capray.plotting.comparison.change_size import censored_change, is_decided
+from capray.plotting.comparison.compared_values import (
     EXPLANATIONS,
     format_both,
     format_value,
     name_metric,
 )
-from capray.plotting.data.comparison_table import ComparedPoint, ComparedValue
-from capray.plotting.data.curve_results import choose_headings
-from capray.plotting.data.plot_series import BROKE, DEFAULT_DEADLINE_US, names_by_label
-from capray.plotting.data.summary_by_database import PartitionSummary, summarize_partition
-from capray.plotting.prose.curves_caption import describe_real_servers
-from capray.plotting.prose.headline import format_partition_duration
+from capray.plotting.comparison.comparison_table import ComparedPoint, ComparedValue
+from capray.plotting.curves.caption import describe_real_servers
+from capray.plotting.curves.several_results import choose_headings
+from capray.plotting.headline_figure.sentences import format_partition_duration
+from capray.plotting.headline_figure.summary_by_database import (
+    PartitionSummary,
+    summarize_partition,
+)
+from capray.plotting.points.plot_series import BROKE, DEFAULT_DEADLINE_US, names_by_label
 from capray.sweep.compare import name_point
 from capray.sweep.comparison.point_differences import SIDES, Line, is_significant
 

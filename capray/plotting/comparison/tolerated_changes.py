@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
-from capray.plotting.data.compared_values import name_metric
+from capray.plotting.comparison.compared_values import name_metric
 from capray.sweep.comparison.point_differences import Line
 from capray.sweep.comparison.verdicts import Verdict
 

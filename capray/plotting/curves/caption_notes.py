@@ -9,36 +9,36 @@ from typing import TYPE_CHECKING
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, join_names
-from capray.plotting.data.applicability import (
-    overwrites_conflicting_writes,
-)
-from capray.plotting.data.curve_axes import (
+from capray.plotting.curves.absent_anomalies import describe_absent_anomaly
+from capray.plotting.curves.axes import (
     CurveAxis,
     distinct_trials,
     line_label,
     name_own_configurations,
     own_line_label,
 )
-from capray.plotting.data.curve_dimensions import RESULT, Tick, result_name
-from capray.plotting.data.curve_sides import (
-    column_of_all_clients,
-    explain_missing_sides,
-    lacks_majority,
-    mixes_even_and_uneven_splits,
-)
-from capray.plotting.prose.absent_anomalies import describe_absent_anomaly
-from capray.plotting.prose.curves_caption import (
+from capray.plotting.curves.caption import (
     CurvesCaption,
     describe_curves,
     describe_omitted_points,
     describe_unknown_loss,
     merge_captions,
 )
+from capray.plotting.curves.sides import (
+    column_of_all_clients,
+    explain_missing_sides,
+    lacks_majority,
+    mixes_even_and_uneven_splits,
+)
+from capray.plotting.points.applicability import (
+    overwrites_conflicting_writes,
+)
+from capray.plotting.points.curve_dimensions import RESULT, Tick, result_name
 from capray.record.stored_records import is_real
 from capray.sweep.storage.manifest import Manifest
 
 if TYPE_CHECKING:
-    from capray.plotting.data.curves import Metric, Panel
+    from capray.plotting.curves.panels import Metric, Panel
 
 # For each availability, the column with the part of it that succeeded only after the heal.
 WAITED_FOR_HEAL = {

@@ -1,6 +1,6 @@
 """Place the points of the curves figure on an axis of categories, just before they are drawn.
 
-The caption and the CSV file use the panels as `curves.py` built them, because only the positions
+The caption and the CSV file use the panels as `panels.py` built them, because only the positions
 change here.
 """
 
@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TypeVar
 
-from capray.plotting.data.curve_axes import CONFIGURATION, Tick
-from capray.plotting.data.curve_dimensions import find_dimensions
-from capray.plotting.data.curves import CensoredPoint, CurvePoint, Curves, Panel
+from capray.plotting.curves.axes import CONFIGURATION, Tick
+from capray.plotting.curves.panels import CensoredPoint, CurvePoint, Curves, Panel
+from capray.plotting.points.curve_dimensions import find_dimensions
 
 WIDEST_STEP = 0.18  # The distance between the points of one category, relative to its width.
 WIDEST_GROUP = 0.7

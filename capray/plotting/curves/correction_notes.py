@@ -14,7 +14,7 @@ from capray.sweep.storage.manifest import Manifest
 from capray.sweep.validity.pending_corrections import find_pending_corrections
 
 if TYPE_CHECKING:
-    from capray.plotting.data.curves import Curves
+    from capray.plotting.curves.panels import Curves
 
 ShownResult = tuple[Iterable[Row], Manifest]
 

@@ -12,38 +12,21 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from capray.common.plain_data import Row
-from capray.plotting.data.curve_axes import CurveAxis, Tick, point_of
-from capray.plotting.data.curve_categories import put_configurations_on_axis
-from capray.plotting.data.curve_scales import (
+from capray.plotting.curves.axes import CurveAxis, Tick, point_of
+from capray.plotting.curves.categories import put_configurations_on_axis
+from capray.plotting.curves.curves_svg import shared_value_ticks
+from capray.plotting.curves.layout.category_labels import (
+    LABEL_SIZE,
+    extra_label_height,
+    fit_category_labels,
+)
+from capray.plotting.curves.layout.curve_scales import (
     axis_fraction,
     axis_range,
     is_log_scale,
     readable_ticks,
 )
-from capray.plotting.data.curves import CurveLine, CurvePoint, Curves, Panel, label_band
-from capray.plotting.figures.category_labels import (
-    LABEL_SIZE,
-    extra_label_height,
-    fit_category_labels,
-)
-from capray.plotting.figures.interactive.restylable import (
-    layout_with_template,
-    legend_height,
-    linear_range,
-    make_panel_title,
-    set_wrapped_title,
-)
-from capray.plotting.figures.interactive.style import (
-    escape_for_plotly,
-    format_trial_coverage,
-    hollow_marker,
-    make_error_bars,
-    scatter,
-    wrap_for_plotly,
-)
-from capray.plotting.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
-from capray.plotting.figures.static.curves_svg import shared_value_ticks
-from capray.plotting.figures.static.plot_frame import (
+from capray.plotting.curves.layout.plot_frame import (
     BOUND_MARKER,
     BOUND_STROKE,
     BUSY_TRIAL,
@@ -51,6 +34,23 @@ from capray.plotting.figures.static.plot_frame import (
     describe_censored,
     format_point,
     wrap_axis_title,
+)
+from capray.plotting.curves.layout.point_notes import NOTE_SIZE, NotePlacer, PointNote
+from capray.plotting.curves.panels import CurveLine, CurvePoint, Curves, Panel, label_band
+from capray.plotting.drawing.restylable import (
+    layout_with_template,
+    legend_height,
+    linear_range,
+    make_panel_title,
+    set_wrapped_title,
+)
+from capray.plotting.drawing.style import (
+    escape_for_plotly,
+    format_trial_coverage,
+    hollow_marker,
+    make_error_bars,
+    scatter,
+    wrap_for_plotly,
 )
 
 PLOT_HEIGHT, ABOVE, BELOW = 165, 28, 48  # pixels: a plot area, its title and its axis

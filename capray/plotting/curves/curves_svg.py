@@ -13,22 +13,17 @@ from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LIGHT, make_units_nonbreaking
 from capray.errors import invalid_value
-from capray.plotting.data.curve_axes import CONFIGURATION, NODES, Tick
-from capray.plotting.data.curve_categories import (
+from capray.plotting.curves.axes import CONFIGURATION, NODES, Tick
+from capray.plotting.curves.categories import (
     put_configurations_on_axis,
     spread_within_categories,
 )
-from capray.plotting.data.curve_scales import is_log_scale, value_ticks_for
-from capray.plotting.data.curves import CurveLine, Curves, Metric, Panel, label_band
-from capray.plotting.data.metric_paths import MetricPaths
-from capray.plotting.data.zero_metrics import split_off_zero_metrics
-from capray.plotting.figures.category_labels import extra_label_height, width_for_level_labels
-from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
-from capray.plotting.figures.static.curve_grid import GridDrawing, write_row_title
-from capray.plotting.figures.static.curve_rows import draw_configuration_rows
-from capray.plotting.figures.static.curve_sheet import CurveSheet
-from capray.plotting.figures.static.paths_svg import draw_metric_paths
-from capray.plotting.figures.static.plot_frame import (
+from capray.plotting.curves.layout.category_labels import extra_label_height, width_for_level_labels
+from capray.plotting.curves.layout.curve_grid import GridDrawing, write_row_title
+from capray.plotting.curves.layout.curve_rows import draw_configuration_rows
+from capray.plotting.curves.layout.curve_scales import is_log_scale, value_ticks_for
+from capray.plotting.curves.layout.curve_sheet import CurveSheet
+from capray.plotting.curves.layout.plot_frame import (
     LANE,
     LETTER,
     MARGIN,
@@ -38,6 +33,11 @@ from capray.plotting.figures.static.plot_frame import (
     trial_legend,
     wrap_axis_title,
 )
+from capray.plotting.curves.panels import CurveLine, Curves, Metric, Panel, label_band
+from capray.plotting.curves.trade_off.metric_paths import MetricPaths
+from capray.plotting.curves.trade_off.paths_svg import draw_metric_paths
+from capray.plotting.curves.zero_metrics import split_off_zero_metrics
+from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 
 WIDE, NARROW = 900, 372  # pixels
 LEAST_WIDTH = 200  # A narrower picture is drawn at this width and scaled down.

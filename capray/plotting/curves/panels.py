@@ -1,6 +1,6 @@
 """Compute the curves figure: each metric of each configuration against each axis of a sweep.
 
-This module holds the figure's numbers and its CSV. `curve_axes.py` arranges the trials
+This module holds the figure's numbers and its CSV. `axes.py` arranges the trials
 along axes, and `curve_points.py` summarizes each point. Every plot of a metric against an axis draws
 the panels that this module builds. A trial is never dropped silently: the caption counts the points
 that the figure omits, and the CSV lists them.
@@ -19,16 +19,7 @@ from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
 from capray.measures.findings import unit_of
 from capray.measures.readings import combine, read, word
-from capray.plotting.data.applicability import (
-    has_remote_clients,
-    is_loss_measurable,
-)
-from capray.plotting.data.configuration_styles import (
-    PALETTE,
-    assign_configuration_styles,
-    make_distinguishable,
-)
-from capray.plotting.data.curve_axes import (
+from capray.plotting.curves.axes import (
     NODES,
     CurveAxis,
     Tick,
@@ -39,24 +30,33 @@ from capray.plotting.data.curve_axes import (
     own_line_label,
     point_of,
 )
-from capray.plotting.data.curve_dimensions import RESULT, result_name
-from capray.plotting.data.curve_marks import find_axis_marks
-from capray.plotting.data.curve_points import PointSummary, summarize_point
-from capray.plotting.data.curve_sides import (
-    cover_all_clients,
-    mixes_even_and_uneven_splits,
-)
-from capray.plotting.data.metric_titles import join_titles, title_of
-from capray.plotting.data.plot_series import Estimate, read_point
-from capray.plotting.data.summary_by_database import default_size_and_duration
-from capray.plotting.figures.interactive.style import DASHES, MARKERS, LineStyle
-from capray.plotting.prose.curves_caption import (
+from capray.plotting.curves.caption import (
     BOUND_ARROWS,
     describe_missing_values,
     name_real_servers,
     warn_of_other_scenarios,
 )
-from capray.plotting.prose.curves_notes import write_caption
+from capray.plotting.curves.caption_notes import write_caption
+from capray.plotting.curves.setting_marks import find_axis_marks
+from capray.plotting.curves.sides import (
+    cover_all_clients,
+    mixes_even_and_uneven_splits,
+)
+from capray.plotting.drawing.configuration_styles import (
+    PALETTE,
+    assign_configuration_styles,
+    make_distinguishable,
+)
+from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
+from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
+from capray.plotting.points.applicability import (
+    has_remote_clients,
+    is_loss_measurable,
+)
+from capray.plotting.points.curve_dimensions import RESULT, result_name
+from capray.plotting.points.curve_points import PointSummary, summarize_point
+from capray.plotting.points.metric_titles import join_titles, title_of
+from capray.plotting.points.plot_series import Estimate, read_point
 from capray.record.stored_records import is_real
 from capray.sweep.results import resolve_metric_column
 from capray.sweep.storage.manifest import Manifest

@@ -2,7 +2,7 @@
 
 The drawing's own layout code runs on a `PlotlySheet`, whose texts become annotations and whose
 frames become subplots. Horizontal positions are fractions of the width, so the figure can stretch
-to any wider window without collisions. Vertical positions stay in pixels. `time_plot.py` uses the
+to any wider window without collisions. Vertical positions stay in pixels. `time_plotly.py` uses the
 same sheet for the figure over time.
 """
 
@@ -13,37 +13,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from capray.common.theme import LIGHT
-from capray.plotting.data.curve_axes import CurveAxis, Tick
-from capray.plotting.data.curve_scales import is_log_scale
-from capray.plotting.data.curves import CurvePoint, Curves, Panel
-from capray.plotting.data.metric_paths import MetricPaths
-from capray.plotting.figures.interactive.curves_plot import (
+from capray.plotting.curves.axes import CurveAxis, Tick
+from capray.plotting.curves.curves_plotly import (
     describe_point,
     horizontal_axis,
     name_trial,
     notes_as_trace_text,
 )
-from capray.plotting.figures.interactive.paths_plot import plot_metric_paths
-from capray.plotting.figures.interactive.restylable import (
-    TOP_LEGEND,
-    layout_with_template,
-    legend_height,
-    set_wrapped_title,
-)
-from capray.plotting.figures.interactive.style import (
-    LineStyle,
-    escape_for_plotly,
-    hollow_marker,
-    make_error_bars,
-    make_line_shape,
-    scatter,
-    with_opacity,
-    wrap_for_plotly,
-)
-from capray.plotting.figures.point_notes import NOTE_SIZE, PointNote
-from capray.plotting.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
-from capray.plotting.figures.static.curves_svg import lay_out_panels
-from capray.plotting.figures.static.plot_frame import (
+from capray.plotting.curves.curves_svg import lay_out_panels
+from capray.plotting.curves.layout.curve_scales import is_log_scale
+from capray.plotting.curves.layout.curve_sheet import UNIT_SIZE, CurveSheet
+from capray.plotting.curves.layout.plot_frame import (
     BOUND_MARKER,
     BOUND_SIZE,
     BOUND_STROKE,
@@ -55,6 +35,26 @@ from capray.plotting.figures.static.plot_frame import (
     real_trial_pen,
     single_trial_pen,
     was_busy,
+)
+from capray.plotting.curves.layout.point_notes import NOTE_SIZE, PointNote
+from capray.plotting.curves.panels import CurvePoint, Curves, Panel
+from capray.plotting.curves.trade_off.metric_paths import MetricPaths
+from capray.plotting.curves.trade_off.paths_plotly import plot_metric_paths
+from capray.plotting.drawing.restylable import (
+    TOP_LEGEND,
+    layout_with_template,
+    legend_height,
+    set_wrapped_title,
+)
+from capray.plotting.drawing.style import (
+    LineStyle,
+    escape_for_plotly,
+    hollow_marker,
+    make_error_bars,
+    make_line_shape,
+    scatter,
+    with_opacity,
+    wrap_for_plotly,
 )
 
 Plain = dict[str, Any]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from capray.common.plain_data import Row
-from capray.plotting.data.curve_axes import CurveAxis, line_label
-from capray.plotting.data.partition_sides import SIDES, measured_sides
+from capray.plotting.curves.axes import CurveAxis, line_label
+from capray.plotting.points.partition_sides import SIDES, measured_sides
 
 
 def lacks_majority(row: Row) -> bool:

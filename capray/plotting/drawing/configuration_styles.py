@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from capray.common.theme import LINES
-from capray.plotting.figures.interactive.style import DASHES, MARKERS, LineStyle
+from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
 from capray.policies.profiles import registered_profile
 
 MOST_SHOWN = 6  # lines that a panel opens with

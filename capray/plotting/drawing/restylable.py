@@ -14,8 +14,8 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.plotting.figures.interactive.style import page_layout, wrap_for_plotly
-from capray.plotting.figures.static.canvas import text_width
+from capray.plotting.drawing.canvas import text_width
+from capray.plotting.drawing.style import page_layout, wrap_for_plotly
 
 LOOK = ("font", "paper_bgcolor", "plot_bgcolor", "hoverlabel", "xaxis", "yaxis")
 TOP_LEGEND = {

@@ -22,7 +22,7 @@ from capray.common.atomic_write import replace_file, write_file
 from capray.common.install_advice import command_to_install_extra
 from capray.common.theme import FONT
 from capray.errors import InputError, invalid_value
-from capray.plotting.figures.result_files import refuse_file_of_results
+from capray.plotting.export.result_files import refuse_file_of_results
 from capray.plotting.pages.figure_html import figure_to_standalone_html
 
 PICTURES = ("png", "svg", "pdf")

@@ -14,10 +14,9 @@ import plotly.graph_objects as go
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.common.theme import DARK, LIGHT
-from capray.plotting.data.cap_points import STALE
-from capray.plotting.data.correction_notes import note_corrections
-from capray.plotting.data.curve_points import summarize_point
-from capray.plotting.data.curves import (
+from capray.plotting.curves.correction_notes import note_corrections
+from capray.plotting.curves.curves_svg import LEAST_WIDTH, draw_curves_svg
+from capray.plotting.curves.panels import (
     AVAILABILITY,
     STALE_READS,
     WORST_NODE,
@@ -25,8 +24,44 @@ from capray.plotting.data.curves import (
     build_curves,
     curves_as_csv,
 )
-from capray.plotting.data.metric_paths import build_metric_paths, drop_stale_reads_of_logs
-from capray.plotting.data.plot_series import (
+from capray.plotting.curves.trade_off.metric_paths import (
+    build_metric_paths,
+    drop_stale_reads_of_logs,
+)
+from capray.plotting.drawing.canvas import render_svg_versions
+from capray.plotting.export.paper_fit import draw_curves_for_paper
+from capray.plotting.figures.interactive.sweep_figures import plot_detail_figures
+from capray.plotting.headline_figure.bars import draw_headline_bars
+from capray.plotting.headline_figure.by_duration import (
+    ACROSS,
+    BOUND_LEGEND,
+    DURATION_LEGEND,
+    draw_bound_panels,
+    draw_duration_panels,
+    tile_panels,
+)
+from capray.plotting.headline_figure.by_duration import (
+    WIDTH as PANEL_WIDTH,
+)
+from capray.plotting.headline_figure.summary_by_database import (
+    PartitionSummary,
+    default_size_and_duration,
+    durations_by_size,
+    summarize_partition,
+)
+from capray.plotting.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.plotting.over_time.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_stored_time_curves,
+    time_curves_as_csv,
+)
+from capray.plotting.over_time.time_svg import draw_time_svg
+from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS, SUMMARY
+from capray.plotting.pages.sweep_page import add_display_names, variants_of
+from capray.plotting.points.cap_points import STALE
+from capray.plotting.points.curve_points import summarize_point
+from capray.plotting.points.plot_series import (
     MEMBERS,
     best_estimate,
     build_series,
@@ -38,38 +73,6 @@ from capray.plotting.data.plot_series import (
     sizes,
     sort_rows,
 )
-from capray.plotting.data.summary_by_database import (
-    PartitionSummary,
-    default_size_and_duration,
-    durations_by_size,
-    summarize_partition,
-)
-from capray.plotting.data.time_curves import (
-    TIME_TITLE,
-    TimeCurves,
-    build_stored_time_curves,
-    time_curves_as_csv,
-)
-from capray.plotting.figures.interactive.sweep_figures import plot_detail_figures
-from capray.plotting.figures.paper_fit import draw_curves_for_paper
-from capray.plotting.figures.static.by_duration import (
-    ACROSS,
-    BOUND_LEGEND,
-    DURATION_LEGEND,
-    draw_bound_panels,
-    draw_duration_panels,
-    tile_panels,
-)
-from capray.plotting.figures.static.by_duration import (
-    WIDTH as PANEL_WIDTH,
-)
-from capray.plotting.figures.static.canvas import render_svg_versions
-from capray.plotting.figures.static.curves_svg import LEAST_WIDTH, draw_curves_svg
-from capray.plotting.figures.static.headline_bars import draw_headline_bars
-from capray.plotting.figures.static.time_svg import draw_time_svg
-from capray.plotting.pages.labels_and_captions import CAPTIONS, SUMMARY
-from capray.plotting.pages.sweep_page import add_display_names, variants_of
-from capray.plotting.prose.time_caption import describe_time_curves, note_outdated_counts
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

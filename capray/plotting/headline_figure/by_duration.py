@@ -17,16 +17,16 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count
 from capray.errors import duration_us
-from capray.plotting.data.curve_axes import DURATION, CurveAxis, Tick
-from capray.plotting.data.curve_points import summarize_point
-from capray.plotting.data.curves import AVAILABILITY, CurvePoint, Panel
-from capray.plotting.data.plot_series import Estimate, names_by_label
-from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
-from capray.plotting.figures.category_labels import extra_label_height
-from capray.plotting.figures.interactive.style import LineStyle, format_estimate_briefly
-from capray.plotting.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.plotting.figures.static.plot_frame import Pen, PlotArea, PlotFrame, draw_legend
-from capray.plotting.prose.headline import format_partition_duration
+from capray.plotting.curves.axes import DURATION, CurveAxis, Tick
+from capray.plotting.curves.layout.category_labels import extra_label_height
+from capray.plotting.curves.layout.plot_frame import Pen, PlotArea, PlotFrame, draw_legend
+from capray.plotting.curves.panels import AVAILABILITY, CurvePoint, Panel
+from capray.plotting.drawing.canvas import PAGE, Drawing, wrap_evenly
+from capray.plotting.drawing.style import LineStyle, format_estimate_briefly
+from capray.plotting.headline_figure.sentences import format_partition_duration
+from capray.plotting.headline_figure.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.points.curve_points import summarize_point
+from capray.plotting.points.plot_series import Estimate, names_by_label
 
 WIDTH, HEIGHT = 246.0, 178.0
 LEFT, RIGHT, TOP, HIGH = 48.0, 234.0, 50.0, 96.0  # the plot area of a panel, in pixels

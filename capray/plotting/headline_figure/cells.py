@@ -6,14 +6,17 @@ from collections.abc import Iterable, Iterator
 from statistics import fmean
 
 from capray.common.theme import format_duration, percent
-from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
-from capray.plotting.data.summary_by_side import SEEN
-from capray.plotting.prose.headline import describe_cluster_and_workload, format_mean_count
-from capray.plotting.prose.spread import (
+from capray.plotting.captions.unsettled_trials import mark_growth
+from capray.plotting.headline_figure.sentences import (
+    describe_cluster_and_workload,
+    format_mean_count,
+)
+from capray.plotting.headline_figure.spread import (
     explain_growth_mark,
     explain_inconsistency_without_stale_reads,
 )
-from capray.plotting.prose.unsettled_trials import mark_growth
+from capray.plotting.headline_figure.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.plotting.points.summary_by_side import SEEN
 
 NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
 

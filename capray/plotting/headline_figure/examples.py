@@ -10,11 +10,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capray.common.theme import percent
-from capray.plotting.data.partition_sides import HALVES, SIDES
-from capray.plotting.data.summary_by_database import ALL, DatabaseSummary, PartitionSummary
-from capray.plotting.prose.mean_text import format_mean_count
-from capray.plotting.prose.unsettled_trials import mark_growth
-from capray.sweep.selection import CAP_CLASSES
+from capray.plotting.captions.mean_text import format_mean_count
+from capray.plotting.captions.unsettled_trials import mark_growth
+from capray.plotting.headline_figure.summary_by_database import (
+    ALL,
+    DatabaseSummary,
+    PartitionSummary,
+)
+from capray.plotting.points.partition_sides import HALVES, SIDES
+from capray.sweep.specification.selection import CAP_CLASSES
 
 
 def describe_cap_examples(summary: PartitionSummary, describes_all: bool = False) -> Iterator[str]:

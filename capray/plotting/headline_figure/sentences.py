@@ -1,6 +1,6 @@
 """The sentences around the results of one point of a sweep, in the bar figure and the grouped table.
 
-The numbers come from capray.plotting.data.summary_by_database.
+The numbers come from capray.plotting.headline_figure.summary_by_database.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from capray.common.theme import (
     join_names,
     with_article,
 )
-from capray.plotting.data.applicability import LEAST_REQUESTS
-from capray.plotting.data.summary_by_database import (
+from capray.plotting.captions.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
+from capray.plotting.captions.sweep_faults import describe_partition
+from capray.plotting.headline_figure.examples import describe_cap_examples
+from capray.plotting.headline_figure.summary_by_database import (
     DatabaseSummary,
     PartitionSummary,
 )
-from capray.plotting.prose.headline_examples import describe_cap_examples
-from capray.plotting.prose.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
-from capray.plotting.prose.sweep_faults import describe_partition
+from capray.plotting.points.applicability import LEAST_REQUESTS
 from capray.policies.profiles import registered_profile
 
 UNITS = {"us": "microsecond", "ms": "millisecond", "s": "second", "min": "minute", "h": "hour"}

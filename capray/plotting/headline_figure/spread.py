@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from capray.common.theme import bracket_qualifier, join_names, percent
 from capray.measures.readings import GROWTH_NOTE
-from capray.plotting.data.summary_by_database import TWO, DatabaseSummary
+from capray.plotting.headline_figure.summary_by_database import TWO, DatabaseSummary
 
 MOST_NAMED = 3  # More configurations than this are only counted.
 

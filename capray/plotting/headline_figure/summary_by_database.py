@@ -14,24 +14,33 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import duration_us
+from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
 from capray.measures.readings import is_unsettled
-from capray.plotting.data.applicability import (
-    explain_unknown_loss,
+from capray.plotting.captions.conditions import Conditions, describe_conditions
+from capray.plotting.captions.sweep_verdict import describe_sweep_verdict
+from capray.plotting.captions.unsettled_trials import (
+    can_grow,
+    describe_unsettled_trials,
+    may_hide_first_loss,
+    summarize_unsettled_trials,
+)
+from capray.plotting.headline_figure.policy_explanations import PartitionFacts, explain_behaviour
+from capray.plotting.points.applicability import (
     has_few_requests,
     has_remote_clients,
     is_loss_measurable,
     overwrites_conflicting_writes,
     stale_reads_apply,
 )
-from capray.plotting.data.cap_points import shows_violation
-from capray.plotting.data.declared_facts import (
+from capray.plotting.points.cap_points import shows_violation
+from capray.plotting.points.declared_facts import (
     count_log_leaders,
     find_cap_classes,
     is_nine_database_sweep,
 )
-from capray.plotting.data.plot_series import (
+from capray.plotting.points.plot_series import (
     BROKE,
     WORKLOAD,
     ZONES,
@@ -40,7 +49,7 @@ from capray.plotting.data.plot_series import (
     names_by_label,
     pick_size_and_duration,
 )
-from capray.plotting.data.summary_by_side import (
+from capray.plotting.points.summary_by_side import (
     OutcomeShares,
     SideSummary,
     common_split,
@@ -49,23 +58,14 @@ from capray.plotting.data.summary_by_side import (
     first_values,
     summarize_sides,
 )
-from capray.plotting.prose.conditions import Conditions, describe_conditions
-from capray.plotting.prose.policy_explanations import PartitionFacts, explain_behaviour
-from capray.plotting.prose.sweep_verdict import describe_sweep_verdict
-from capray.plotting.prose.unsettled_trials import (
-    can_grow,
-    describe_unsettled_trials,
-    may_hide_first_loss,
-    summarize_unsettled_trials,
-)
-from capray.sweep.anomalous_trials import (
+from capray.sweep.notes.anomalous_trials import (
     HiddenTrials,
     count_anomalies,
     find_hidden_trials,
     has_lost_writes,
 )
-from capray.sweep.never_worked_text import NeverWorked, describe_failed_sweep, failed_kinds
-from capray.sweep.partition_side_sizes import puts_leader_in_minority
+from capray.sweep.notes.never_worked_text import NeverWorked, describe_failed_sweep, failed_kinds
+from capray.sweep.specification.partition_side_sizes import puts_leader_in_minority
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

@@ -1,6 +1,6 @@
 """Count a record's successful requests and stale reads in windows of time, for `plot_over_time`.
 
-The rules are those of `sweep/window_counts.py`. However, these windows have any length, begin with the
+The rules are those of `sweep/running/window_counts.py`. However, these windows have any length, begin with the
 trial, and include the requests that fail while the cluster boots.
 """
 
@@ -11,9 +11,9 @@ from dataclasses import dataclass, field
 
 from capray.measures.consistency.list_anomalous_operations import stale_read_ages
 from capray.measures.inputs.trial_data import TrialData, trial_data_of
-from capray.plotting.data.time_sides import RecordSides
+from capray.plotting.over_time.time_sides import RecordSides
 from capray.record.record import Record
-from capray.sweep.window_counts import staleness_of
+from capray.sweep.running.window_counts import staleness_of
 
 
 @dataclass

@@ -1,6 +1,6 @@
 """Draw the Plotly figure that `capray.plot_over_time` returns for records.
 
-`plotting/data/time_windows.py` counts the requests. Each side of the partition gets a panel, in which the
+`plotting/over_time/record_windows.py` counts the requests. Each side of the partition gets a panel, in which the
 named trials are overlaid, and the stale reads get the last panel.
 """
 
@@ -16,20 +16,18 @@ import plotly.graph_objects as go
 from capray.common.theme import LIGHT, format_count, format_duration, join_names
 from capray.errors import duration_us, invalid_value, show_us, warn_unitless_duration
 from capray.measures.inputs.phases import intended_start_us
-from capray.plotting.data.configuration_styles import (
+from capray.plotting.curves.panels import AVAILABILITY, STALE_READS
+from capray.plotting.drawing.configuration_styles import (
     assign_configuration_styles,
     make_distinguishable,
 )
-from capray.plotting.data.curves import AVAILABILITY, STALE_READS
-from capray.plotting.data.time_sides import RecordSides, sort_sides
-from capray.plotting.data.time_windows import Fractions, WindowCounts
-from capray.plotting.figures.interactive.restylable import (
+from capray.plotting.drawing.restylable import (
     build_restylable_figure,
     layout_with_template,
     linear_range,
     make_panel_title,
 )
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     LineStyle,
     escape_for_plotly,
     hollow_marker,
@@ -37,9 +35,11 @@ from capray.plotting.figures.interactive.style import (
     make_fault_band,
     scatter,
 )
+from capray.plotting.over_time.record_windows import Fractions, WindowCounts
+from capray.plotting.over_time.time_sides import RecordSides, sort_sides
 from capray.record.record import Record
 from capray.replica import SECOND
-from capray.sweep.window_counts import active_spans
+from capray.sweep.running.window_counts import active_spans
 
 TITLE = "Availability and stale reads"
 MOST_WINDOWS = 10_000

@@ -1,7 +1,7 @@
 """Pool the stored counts of one point's trials into the lines of the figure over time.
 
 The figure has a column for each configuration. Its rows show each side's availability, with separate
-lines for reads and writes, and the stale reads. `figures/static/time_svg.py` draws it.
+lines for reads and writes, and the stale reads. `time_svg.py` draws it.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.measures.inputs.phases import Span
 from capray.measures.measure import WINDOW_COUNTS
-from capray.plotting.data.plot_series import names_by_label
-from capray.plotting.data.time_sides import name_common_sides, sort_sides, translate_sides
+from capray.plotting.over_time.time_sides import name_common_sides, sort_sides, translate_sides
+from capray.plotting.points.plot_series import names_by_label
 from capray.replica import SECOND
+from capray.sweep.running.window_counts import Kind, TrialCounts, parse_counts, window_starts
 from capray.sweep.storage.compact_rows import CompactRow
-from capray.sweep.window_counts import Kind, TrialCounts, parse_counts, window_starts
 
 TIME_TITLE = "Availability and stale reads over time"
 MOST_REPORTED_COLUMNS = 48  # A report or an export with more configurations omits the figure.

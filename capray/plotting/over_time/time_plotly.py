@@ -9,17 +9,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.common.theme import LIGHT, percent
-from capray.plotting.data.time_curves import TimeColumn, TimeCurves, TimeLine, WindowValue
-from capray.plotting.figures.interactive.plotly_sheet import (
+from capray.plotting.curves.layout.plot_frame import PlotFrame
+from capray.plotting.curves.plotly_sheet import (
     SCREEN_WIDTH,
     Plain,
     PlotlyFrame,
     PlotlySheet,
     pen_attributes,
 )
-from capray.plotting.figures.interactive.style import escape_for_plotly, make_fault_band, scatter
-from capray.plotting.figures.static.plot_frame import PlotFrame
-from capray.plotting.figures.static.time_svg import MOST_HEIGHT, PARTITION_OPACITY, TimeGrid
+from capray.plotting.drawing.style import escape_for_plotly, make_fault_band, scatter
+from capray.plotting.over_time.time_curves import TimeColumn, TimeCurves, TimeLine, WindowValue
+from capray.plotting.over_time.time_svg import MOST_HEIGHT, PARTITION_OPACITY, TimeGrid
 from capray.replica import SECOND
 
 TICK_ROOM = 36  # pixels for each label of the time axis, which can have decimals after a zoom

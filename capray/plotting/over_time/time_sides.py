@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import sides_of
 from capray.measures.side_names import name_side, side_order
-from capray.plotting.data.partition_sides import (
+from capray.plotting.points.partition_sides import (
     AVAILABILITY_OF,
     SIDES,
     list_given_names,
@@ -22,7 +22,7 @@ from capray.plotting.data.partition_sides import (
     name_measured_sides,
 )
 from capray.record.record import FaultWindow, Record
-from capray.sweep.window_counts import (
+from capray.sweep.running.window_counts import (
     MAJORITY,
     MINORITY,
     MOST_SIDES,

@@ -11,20 +11,9 @@ import math
 from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LIGHT
-from capray.plotting.data.curve_axes import CurveAxis, Tick
-from capray.plotting.data.curve_scales import round_ticks, value_ticks_for
-from capray.plotting.data.curves import AVAILABILITY, STALE_READS
-from capray.plotting.data.plot_series import Estimate
-from capray.plotting.data.time_curves import (
-    TIME_TITLE,
-    Source,
-    TimeColumn,
-    TimeCurves,
-    TimeLine,
-    WindowValue,
-)
-from capray.plotting.figures.interactive.style import LineStyle
-from capray.plotting.figures.static.curve_grid import (
+from capray.plotting.curves.axes import CurveAxis, Tick
+from capray.plotting.curves.curves_svg import NARROW, WIDE, write_paragraph
+from capray.plotting.curves.layout.curve_grid import (
     BOLD_LETTER,
     GAP,
     SCALE_WIDTH,
@@ -32,11 +21,22 @@ from capray.plotting.figures.static.curve_grid import (
     write_column_headings,
     write_row_title,
 )
-from capray.plotting.figures.static.curve_sheet import CurveSheet
-from capray.plotting.figures.static.curves_svg import NARROW, WIDE, write_paragraph
-from capray.plotting.figures.static.plot_frame import MARGIN, Pen, PlotArea, PlotFrame
+from capray.plotting.curves.layout.curve_scales import round_ticks, value_ticks_for
+from capray.plotting.curves.layout.curve_sheet import CurveSheet
+from capray.plotting.curves.layout.plot_frame import MARGIN, Pen, PlotArea, PlotFrame
+from capray.plotting.curves.panels import AVAILABILITY, STALE_READS
+from capray.plotting.drawing.style import LineStyle
+from capray.plotting.over_time.time_curves import (
+    TIME_TITLE,
+    Source,
+    TimeColumn,
+    TimeCurves,
+    TimeLine,
+    WindowValue,
+)
+from capray.plotting.points.plot_series import Estimate
 from capray.replica import SECOND
-from capray.sweep.window_counts import Kind
+from capray.sweep.running.window_counts import Kind
 
 LEAST_COLUMN = 96  # pixels, including the gap
 MOST_COLUMNS = 5
@@ -75,7 +75,7 @@ def draw_time_svg(
 class TimeGrid:
     """Draws the legend and the panels, which all share their time axis.
 
-    A subclass in `interactive/time_plot.py` gives the Plotly figure the same layout.
+    A subclass in `time_plotly.py` gives the Plotly figure the same layout.
     """
 
     def __init__(self, figure: CurveSheet, curves: TimeCurves) -> None:

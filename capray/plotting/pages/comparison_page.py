@@ -12,18 +12,18 @@ from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.measures.readings import NO_VALUE, Kind, mark_bound
-from capray.plotting.data.curve_comparison import build_comparison_curves
-from capray.plotting.data.curve_dimensions import label_in_result
-from capray.plotting.data.curve_results import PlottedResult, rows_for_plotting
-from capray.plotting.data.curves import Curves
-from capray.plotting.data.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
-from capray.plotting.figures.static.headline_bars import draw_headline_bars
+from capray.plotting.comparison.curve_comparison import build_comparison_curves
+from capray.plotting.comparison.sentences import NarratedComparison, count_differences
+from capray.plotting.curves.panels import Curves
+from capray.plotting.curves.several_results import PlottedResult, rows_for_plotting
+from capray.plotting.drawing.canvas import PAGE, render_responsive
+from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.plotting.pages.curves_html import curves_as_html
 from capray.plotting.pages.html import collapsible_section, write_page
+from capray.plotting.pages.report_sections.trial_table import trials_table
 from capray.plotting.pages.sections import definitions_section
-from capray.plotting.pages.trial_table import trials_table
-from capray.plotting.prose.comparison import NarratedComparison, count_differences
+from capray.plotting.points.curve_dimensions import label_in_result
+from capray.plotting.points.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
 from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
 from capray.sweep.storage.manifest import NO_MANIFEST
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from html import escape
 
 from capray.common.theme import make_units_nonbreaking
-from capray.plotting.data.curves import Curves
-from capray.plotting.figures.interactive.plotly_sheet import Plain, plot_curves_as_drawn
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
-from capray.plotting.figures.static.curves_svg import NARROW, draw_curves_svg
+from capray.plotting.curves.curves_svg import NARROW, draw_curves_svg
+from capray.plotting.curves.panels import Curves
+from capray.plotting.curves.plotly_sheet import Plain, plot_curves_as_drawn
+from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.plotting.pages.html import embed_plot, figure_page_text, folded_notes
 
 HINT = " Click a point to list its trials."

@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 from textwrap import wrap
 from typing import Any
 
-from capray.plotting.figures.interactive.style import legend_room
-from capray.plotting.figures.static.canvas import wrap_evenly
+from capray.plotting.drawing.canvas import wrap_evenly
+from capray.plotting.drawing.style import legend_room
 from capray.plotting.pages.html import embed_plot, figure_to_dict, height_of, page_text
 
 TITLE, LINE = 52, 44  # the heights of a two-line title and a one-line legend, in pixels

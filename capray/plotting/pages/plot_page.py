@@ -7,9 +7,9 @@ from pathlib import Path
 from typing import Any
 
 from capray.common.atomic_write import clear_links, write_file
-from capray.plotting.data.correction_notes import describe_pending_corrections, note_corrections
-from capray.plotting.data.curves import Curves
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
+from capray.plotting.curves.correction_notes import describe_pending_corrections, note_corrections
+from capray.plotting.curves.panels import Curves
+from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.plotting.pages.curves_html import curves_as_page
 from capray.plotting.pages.figure_html import figure_as_html
 from capray.plotting.pages.html import figure_page_text

@@ -16,21 +16,21 @@ from typing import NamedTuple
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import make_units_nonbreaking
-from capray.measures.findings import unit_of
-from capray.measures.readings import IN_SENTENCE, Kind, read, word
-from capray.plotting.data.correction_notes import correction_paragraph
-from capray.plotting.figures.interactive.style import show_value
-from capray.plotting.pages.html import LESSON, collapsible_section, write_page
-from capray.plotting.pages.labels_and_captions import definition_of
-from capray.plotting.pages.sections import run_section
-from capray.plotting.pages.trial_section import trial_section
-from capray.plotting.prose.trial import summarize_trial
-from capray.plotting.prose.trial_faults import NO_FAULT_DETAILS, FaultDetails
-from capray.plotting.prose.trial_headline import (
+from capray.explaining.trial.faults import NO_FAULT_DETAILS, FaultDetails
+from capray.explaining.trial.headline import (
     describe_trial_outcome,
     list_recovery,
     list_verdicts,
 )
+from capray.explaining.trial.summary import summarize_trial
+from capray.measures.findings import unit_of
+from capray.measures.readings import IN_SENTENCE, Kind, read, word
+from capray.plotting.curves.correction_notes import correction_paragraph
+from capray.plotting.drawing.style import show_value
+from capray.plotting.pages.html import LESSON, collapsible_section, write_page
+from capray.plotting.pages.report_sections.labels_and_captions import definition_of
+from capray.plotting.pages.report_sections.trial_section import trial_section
+from capray.plotting.pages.sections import run_section
 from capray.record.record import Record
 from capray.sweep.storage.manifest import Manifest
 

@@ -14,15 +14,19 @@ from typing import Any
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.plotting.data.plot_series import normalize_rows
+from capray.plotting.captions.unsettled_trials import summarize_unsettled_trials
+from capray.plotting.curves.caption import describe_real_servers
 from capray.plotting.figures.interactive.sweep_figures import length_axis
 from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
 from capray.plotting.pages.html import collapsible_section, embed_plot
-from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, definition_of
-from capray.plotting.prose.curves_caption import describe_real_servers
-from capray.plotting.prose.unsettled_trials import summarize_unsettled_trials
+from capray.plotting.pages.report_sections.labels_and_captions import (
+    CAPTIONS,
+    DEFINITIONS,
+    definition_of,
+)
+from capray.plotting.points.plot_series import normalize_rows
+from capray.sweep.running.trial_locations import describe_default_engine, describe_where_trials_ran
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.trial_locations import describe_default_engine, describe_where_trials_ran
 
 CAPTION = """
 <p class=caption>{text}</p>

@@ -20,7 +20,7 @@ import msgspec
 from capray.common.atomic_write import replace_generated_file
 from capray.common.display_table import DisplayTable
 from capray.common.plain_data import Row
-from capray.plotting.prose.answer_caveats import describe_answer_caveats
+from capray.plotting.captions.answer_caveats import describe_answer_caveats
 from capray.sweep.storage.manifest import Manifest
 
 SCRIPT_ANSWER = "script-answer.json"

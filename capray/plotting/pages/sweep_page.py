@@ -18,13 +18,57 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from capray.common.plain_data import Row
-from capray.plotting.data.axis_effects import TESTED_COLUMNS
-from capray.plotting.data.cap_points import LARGEST
-from capray.plotting.data.correction_notes import correction_paragraph
-from capray.plotting.data.curve_dimensions import describe_setting, describe_swept_values
-from capray.plotting.data.curves import Curves, build_curves
-from capray.plotting.data.metric_titles import OWN_TITLES
-from capray.plotting.data.plot_series import (
+from capray.explaining.trial.faults import FaultDetails
+from capray.plotting.captions.conditions import CONDITION_COLUMNS
+from capray.plotting.captions.sweep_faults import describe_sweep_faults
+from capray.plotting.captions.voters import VOTERS, count_voters
+from capray.plotting.captions.workload import describe_sweep_workloads
+from capray.plotting.curves.correction_notes import correction_paragraph
+from capray.plotting.curves.panels import Curves, build_curves
+from capray.plotting.figures.interactive import sweep_figures as plots
+from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
+from capray.plotting.figures.interactive.outage_vs_timeout import (
+    is_timeout_sweep,
+    plot_outage_vs_timeout,
+)
+from capray.plotting.headline_figure.by_duration import draw_bound_panels
+from capray.plotting.headline_figure.summary_by_database import (
+    PartitionSummary,
+    default_size_and_duration,
+    summarize_each_size,
+)
+from capray.plotting.pages.curves_html import curves_in_report
+from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
+from capray.plotting.pages.html import (
+    LESSON,
+    Status,
+    collapsible_section,
+    embed_plot,
+    write_page,
+)
+from capray.plotting.pages.report_sections.first_screen import SweepOverview, build_sweep_overview
+from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS, MENU_CAPTION
+from capray.plotting.pages.report_sections.theory_section import theorem_section
+from capray.plotting.pages.report_sections.trial_section import trial_section
+from capray.plotting.pages.report_sections.trial_table import (
+    COORDINATES,
+    FIRST,
+    MOST_ROWS,
+    average_rows_by_point,
+    trials_table,
+)
+from capray.plotting.pages.sections import (
+    caption,
+    definitions_section,
+    figure_section,
+    run_section,
+    summarize_engines,
+)
+from capray.plotting.pages.stored_answer import StoredAnswer, load_stored_answer
+from capray.plotting.points.cap_points import LARGEST
+from capray.plotting.points.curve_dimensions import describe_setting, describe_swept_values
+from capray.plotting.points.metric_titles import OWN_TITLES
+from capray.plotting.points.plot_series import (
     BROKE,
     LINE_NAME,
     TOTAL_WORKLOAD,
@@ -36,51 +80,7 @@ from capray.plotting.data.plot_series import (
     normalize_rows,
     sort_rows,
 )
-from capray.plotting.data.summary_by_database import (
-    PartitionSummary,
-    default_size_and_duration,
-    summarize_each_size,
-)
-from capray.plotting.data.voters import VOTERS, count_voters
-from capray.plotting.figures.interactive import sweep_figures as plots
-from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
-from capray.plotting.figures.interactive.outage_vs_timeout import (
-    is_timeout_sweep,
-    plot_outage_vs_timeout,
-)
-from capray.plotting.figures.static.by_duration import draw_bound_panels
-from capray.plotting.pages.curves_html import curves_in_report
-from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
-from capray.plotting.pages.first_screen import SweepOverview, build_sweep_overview
-from capray.plotting.pages.html import (
-    LESSON,
-    Status,
-    collapsible_section,
-    embed_plot,
-    write_page,
-)
-from capray.plotting.pages.labels_and_captions import CAPTIONS, MENU_CAPTION
-from capray.plotting.pages.sections import (
-    caption,
-    definitions_section,
-    figure_section,
-    run_section,
-    summarize_engines,
-)
-from capray.plotting.pages.stored_answer import StoredAnswer, load_stored_answer
-from capray.plotting.pages.theory_section import theorem_section
-from capray.plotting.pages.trial_section import trial_section
-from capray.plotting.pages.trial_table import (
-    COORDINATES,
-    FIRST,
-    MOST_ROWS,
-    average_rows_by_point,
-    trials_table,
-)
-from capray.plotting.prose.conditions import CONDITION_COLUMNS
-from capray.plotting.prose.sweep_faults import describe_sweep_faults
-from capray.plotting.prose.trial_faults import FaultDetails
-from capray.plotting.prose.workload import describe_sweep_workloads
+from capray.plotting.sweep_summary.axis_effects import TESTED_COLUMNS
 from capray.policies.display_names import database_name
 from capray.record.record import Record
 from capray.sweep.grid import (

@@ -5,14 +5,13 @@ The result columns hold a zero in both cases, so summaries and figures ask here 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
-from capray.measures.readings import NO_VERSIONS, Kind, Reading, read, why_loss_is_unknown
-from capray.plotting.data.plot_series import mean_over_seeds
+from capray.measures.readings import Kind, Reading, read
+from capray.plotting.points.plot_series import mean_over_seeds
 from capray.policies.profiles import registered_profile
 
 LEAST_REQUESTS = 10  # With fewer requests in a trial, its availability is mostly chance.
@@ -56,14 +55,6 @@ def is_loss_measurable(row: Row) -> bool:
 def read_loss(row: Row, column: str) -> Reading:
     """Read a metric of lost writes, which is unknown unless `is_loss_measurable`."""
     return read(row, column) if is_loss_measurable(row) else Reading(column, Kind.UNKNOWN)
-
-
-def explain_unknown_loss(metrics: Mapping[str, Any], policy: str) -> str:
-    """Return why a trial's lost writes are unknown, and name the call that a custom policy lacks."""
-    reason = why_loss_is_unknown(metrics)
-    if reason == NO_VERSIONS and ":" in policy:
-        return f"{reason} (a policy reports them with `applied`)"
-    return reason
 
 
 def overwrites_conflicting_writes(row: Row) -> bool:

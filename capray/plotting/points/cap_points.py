@@ -18,7 +18,7 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.plotting.data.plot_series import (
+from capray.plotting.points.plot_series import (
     Estimate,
     by_seed,
     clamp_interval,

@@ -1,7 +1,7 @@
 """Find the parameters of a sweep's grid in its result rows, and name their values in words.
 
 A dimension is the partition duration, the cluster size, an entry of `Grid.over`, or the result if a
-figure has several. `curve_axes.py` gives each dimension a role in a figure: the horizontal axis, the
+figure has several. `curves/axes.py` gives each dimension a role in a figure: the horizontal axis, the
 lines or the panels.
 """
 

@@ -20,8 +20,8 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
 from capray.measures.readings import history_only_column, read
-from capray.plotting.data.outcomes import has_distinct_outcomes
-from capray.plotting.data.plot_series import Estimate, estimate, measure_value
+from capray.plotting.points.outcomes import has_distinct_outcomes
+from capray.plotting.points.plot_series import Estimate, estimate, measure_value
 from capray.sweep.stats import summarize
 
 STATISTICS = ("mean", "median")

@@ -6,10 +6,10 @@ from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.sweep.grid import sweep_from_manifest
-from capray.sweep.nine_database_sweep import has_built_in_points
-from capray.sweep.selection import CAP_CLASSES, cap_class_of
+from capray.sweep.running.trial_replay import scenario_of_row
+from capray.sweep.specification.nine_database_sweep import has_built_in_points
+from capray.sweep.specification.selection import CAP_CLASSES, cap_class_of
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.trial_replay import scenario_of_row
 
 
 def find_cap_classes(manifest: Manifest | None) -> dict[str, str]:

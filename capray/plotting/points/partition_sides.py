@@ -13,9 +13,9 @@ from collections.abc import Sequence
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.measures.side_names import name_side_by_nodes, side_order
-from capray.plotting.data.plot_series import ZONES
+from capray.plotting.points.plot_series import ZONES
 from capray.policies.profiles import registered_profile
-from capray.sweep.partition_side_sizes import certain_group_names, certain_group_order
+from capray.sweep.specification.partition_side_sizes import certain_group_names, certain_group_order
 
 SIDES = ("minority", "majority")
 AVAILABILITY_OF = "availability_during_"  # A side's name completes this column.

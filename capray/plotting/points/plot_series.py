@@ -26,7 +26,7 @@ from capray.measures.readings import (
     read,
     read_or_provable,
 )
-from capray.sweep.places import unify_durations
+from capray.sweep.specification.point_key import unify_durations
 from capray.sweep.stats import (
     MetricSummary,
     mean_interval,

@@ -2,7 +2,7 @@
 
 Each side of the partition has one strip for writes and one for reads. A line's colour shows the
 request's outcome, and labels above a strip name the periods of unavailability or staleness.
-`capray.plotting.prose.trial` provides the outcomes and the summary sentence.
+`capray.explaining.trial.summary` provides the outcomes and the summary sentence.
 """
 
 from __future__ import annotations
@@ -10,15 +10,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LIGHT, format_count
-from capray.measures.side_names import name_side
-from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
-from capray.plotting.prose.trial import (
+from capray.explaining.trial.faults import fault_wording
+from capray.explaining.trial.summary import (
     RequestOutcome,
     TrialSummary,
     describe_trial,
     find_outcome_phases,
 )
-from capray.plotting.prose.trial_faults import fault_wording
+from capray.measures.side_names import name_side
+from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 from capray.record.record import FaultWindow
 from capray.replica import SECOND as S
 

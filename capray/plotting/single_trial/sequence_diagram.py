@@ -15,8 +15,8 @@ from math import atan2, degrees
 from typing import NamedTuple
 
 from capray.common.theme import LIGHT
-from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
-from capray.plotting.prose.trial_headline import is_partial_partition, name_fault
+from capray.explaining.trial.headline import is_partial_partition, name_fault
+from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 from capray.record.record import FaultWindow, TraceEvent
 from capray.scenario.fault_kinds import kind_named
 

@@ -16,7 +16,7 @@ import plotly.graph_objects as go
 
 from capray.common.theme import LIGHT, LINES
 from capray.errors import invalid_value, show_us
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     INK,
     escape_for_plotly,
     format_figure_title,
@@ -24,7 +24,7 @@ from capray.plotting.figures.interactive.style import (
     page_layout,
     scatter,
 )
-from capray.plotting.figures.interactive.timeline import lane_names, lane_order
+from capray.plotting.single_trial.timeline import lane_names, lane_order
 from capray.record.record import Record, TraceEvent
 from capray.replica import SECOND as S
 

@@ -24,7 +24,7 @@ from capray.measures.consistency.list_anomalous_operations import (
 from capray.measures.inputs.phases import intended_start_us, is_unanswered
 from capray.measures.measure import divergence_curve
 from capray.measures.side_names import name_side, side_order
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     FAINT,
     GRID,
     escape_for_plotly,

@@ -1,7 +1,7 @@
 """Draw a transaction isolation anomaly as SVG, with one card for each transaction.
 
 If the anomaly is a dependency cycle, an arrow leads from each card to the transaction that must
-follow it, and the last arrow returns to the first card. `capray.plotting.prose.isolation_violation`
+follow it, and the last arrow returns to the first card. `capray.explaining.violation.isolation`
 provides the text.
 """
 
@@ -11,8 +11,8 @@ import textwrap
 from collections.abc import Mapping
 
 from capray.common.theme import LIGHT
-from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
-from capray.plotting.prose.requests import NarratedRequest, RequestLine
+from capray.explaining.violation.requests import NarratedRequest, RequestLine
+from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 
 _LEFT = 44  # the cards' left edge, which leaves room for the returning arrow
 _STEM = _LEFT + 28  # the x coordinate of the arrows between the cards

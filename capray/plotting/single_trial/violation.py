@@ -15,10 +15,10 @@ from typing import NamedTuple
 from capray.common.atomic_write import write_file
 from capray.common.theme import LIGHT, css
 from capray.errors import InputError
-from capray.plotting.figures.files import write_pictures
-from capray.plotting.figures.static.canvas import PAGE, Drawing, wrap_evenly
-from capray.plotting.figures.static.transaction_cycle import draw_transaction_cycle
-from capray.plotting.prose.violation import NarratedRequest, RequestLine
+from capray.explaining.violation.linearizability import NarratedRequest, RequestLine
+from capray.plotting.drawing.canvas import PAGE, Drawing, wrap_evenly
+from capray.plotting.export.files import write_pictures
+from capray.plotting.single_trial.transaction_cycle import draw_transaction_cycle
 
 LEFT, RIGHT = 340, 640  # the horizontal extent of the bars in the wide layout, in pixels
 NARROW_LEFT, NARROW_RIGHT = 12, 216

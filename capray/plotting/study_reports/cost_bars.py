@@ -24,15 +24,15 @@ from capray.measures.readings import (
     read,
     word,
 )
-from capray.plotting.figures.interactive.style import LineStyle
-from capray.plotting.figures.static.canvas import Drawing
-from capray.plotting.figures.static.plot_frame import (
+from capray.plotting.curves.layout.plot_frame import (
     BUSY_TRIAL,
     MARGIN,
     REAL_TRIAL,
     Pen,
     draw_legend,
 )
+from capray.plotting.drawing.canvas import Drawing
+from capray.plotting.drawing.style import LineStyle
 
 WIDTH, ROW, BAR, LABEL_LEFT = 830, 18, 10, 118  # pixels
 

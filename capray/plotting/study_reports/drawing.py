@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 from plotly.subplots import make_subplots
 
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     INK,
     LineStyle,
     apply_common_layout,

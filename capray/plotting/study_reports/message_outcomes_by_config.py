@@ -1,7 +1,7 @@
 """Draw the outcome of a hundred produced messages for each of several configurations.
 
 A message arrived, was acknowledged and then lost, or was never acknowledged. The figure uses the
-dots and the dimensions of `headline_dots.py`.
+dots and the dimensions of `headline_figure/dots.py`.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 from capray.common import theme
 from capray.common.theme import LIGHT, percent
-from capray.plotting.figures.static.canvas import Drawing
-from capray.plotting.figures.static.headline_dots import NARROW, WIDE
+from capray.plotting.drawing.canvas import Drawing
+from capray.plotting.headline_figure.dots import NARROW, WIDE
 
 COUNT, DEEP = 100, 4  # the dots of one configuration, and their number of rows
 LEGEND = (

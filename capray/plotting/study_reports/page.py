@@ -16,13 +16,13 @@ from capray.common.atomic_write import clear_links
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import unknown_name
-from capray.plotting.data.correction_notes import correction_paragraph
-from capray.plotting.data.plot_series import deadline_of
+from capray.plotting.captions.answer_caveats import describe_answer_caveats
+from capray.plotting.curves.correction_notes import correction_paragraph
 from capray.plotting.pages.figure_html import figure_as_html, split_off_title
 from capray.plotting.pages.html import collapsible_section, write_page
 from capray.plotting.pages.plot_page import write_plot_page
-from capray.plotting.pages.trial_table import trials_table
-from capray.plotting.prose.answer_caveats import describe_answer_caveats
+from capray.plotting.pages.report_sections.trial_table import trials_table
+from capray.plotting.points.plot_series import deadline_of
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.page_content import Page, Part
 from capray.sweep.study_framework.study import (

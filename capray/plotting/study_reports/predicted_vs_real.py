@@ -11,11 +11,11 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from capray.common.theme import LIGHT, format_count
-from capray.plotting.data.configuration_styles import assign_configuration_styles
-from capray.plotting.data.curve_scales import round_ticks
-from capray.plotting.figures.interactive.style import LineStyle
-from capray.plotting.figures.static.canvas import Drawing
-from capray.plotting.figures.static.plot_frame import MARGIN, Pen, draw_legend
+from capray.plotting.curves.layout.curve_scales import round_ticks
+from capray.plotting.curves.layout.plot_frame import MARGIN, Pen, draw_legend
+from capray.plotting.drawing.canvas import Drawing
+from capray.plotting.drawing.configuration_styles import assign_configuration_styles
+from capray.plotting.drawing.style import LineStyle
 
 WIDTH, SIDE, SCALE, INSET = 830, 222, 48, 6  # pixels
 TITLE = "Predicted against real values under random fault schedules"

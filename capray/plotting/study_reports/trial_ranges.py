@@ -15,7 +15,7 @@ import plotly.graph_objects as go
 
 from capray.common.theme import format_count
 from capray.measures.readings import Kind, Reading, combine, mark_bound, word
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     COLOURS,
     INK,
     LineStyle,

@@ -22,12 +22,18 @@ from capray.measures.readings import (
     history_only_column,
     read_slower_node_outage,
 )
-from capray.plotting.data.applicability import has_few_requests
-from capray.plotting.data.curve_dimensions import DURATION, NODES, Dimension, Tick, find_dimensions
-from capray.plotting.data.metric_titles import title_of
-from capray.plotting.data.partition_sides import AVAILABILITY_OF, SIDES
-from capray.plotting.data.plot_series import LINE_NAME, ZONES, names_by_label
-from capray.plotting.data.point_table import (
+from capray.plotting.points.applicability import has_few_requests
+from capray.plotting.points.curve_dimensions import (
+    DURATION,
+    NODES,
+    Dimension,
+    Tick,
+    find_dimensions,
+)
+from capray.plotting.points.metric_titles import title_of
+from capray.plotting.points.partition_sides import AVAILABILITY_OF, SIDES
+from capray.plotting.points.plot_series import LINE_NAME, ZONES, names_by_label
+from capray.plotting.sweep_summary.point_table import (
     PointCell,
     PointColumn,
     PointTable,
@@ -35,9 +41,9 @@ from capray.plotting.data.point_table import (
     metric_cell,
     shown_sides,
 )
-from capray.sweep.anomalous_trials import MOST_NAMED
 from capray.sweep.comparison.point_differences import Line, compare_rows, is_significant
 from capray.sweep.comparison.verdicts import is_within_tolerance
+from capray.sweep.notes.anomalous_trials import MOST_NAMED
 from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
 
 # This is a count, because a fraction would shrink in a trial that runs longer until it has settled.

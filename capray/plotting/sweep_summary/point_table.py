@@ -17,24 +17,24 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of
 from capray.measures.readings import NO_VALUE, Kind, Reading, combine, read, word
-from capray.plotting.data.applicability import (
+from capray.plotting.captions.conditions import split_of
+from capray.plotting.captions.mean_text import format_mean_count
+from capray.plotting.headline_figure.spread import format_range, format_share_range
+from capray.plotting.headline_figure.summary_by_database import STALE_COLUMNS
+from capray.plotting.points.applicability import (
     has_few_requests,
     has_remote_clients,
     overwrites_conflicting_writes,
     read_loss,
     stale_reads_apply,
 )
-from capray.plotting.data.partition_sides import (
+from capray.plotting.points.partition_sides import (
     AVAILABILITY_OF,
     SIDES,
     measured_sides,
     name_measured_sides,
 )
-from capray.plotting.data.plot_series import names_by_label, read_point
-from capray.plotting.data.summary_by_database import STALE_COLUMNS
-from capray.plotting.prose.conditions import split_of
-from capray.plotting.prose.mean_text import format_mean_count
-from capray.plotting.prose.spread import format_range, format_share_range
+from capray.plotting.points.plot_series import names_by_label, read_point
 
 Trials = Sequence[Row]  # The result rows of one point.
 LOSS_COLUMNS = ("lost_writes", "lost_write_time_us", "discarded_writes")

@@ -13,19 +13,27 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
+from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
 from capray.measures.readings import NO_VALUE, OMISSION_MARK, Doubt, explain_bounds, read
-from capray.plotting.data.applicability import (
-    LEAST_REQUESTS,
-    explain_unknown_loss,
-    has_few_requests,
+from capray.plotting.captions.conditions import describe_conditions
+from capray.plotting.captions.sweep_verdict import describe_sweep_verdict, is_fully_checked
+from capray.plotting.captions.unsettled_trials import (
+    describe_unsettled_trials,
+    may_hide_first_loss,
+    summarize_unsettled_trials,
 )
-from capray.plotting.data.axis_effects import METHOD, configuration_of, find_axis_effects
-from capray.plotting.data.declared_facts import find_cap_examples
-from capray.plotting.data.partition_sides import SIDES
-from capray.plotting.data.plot_series import deadline_of, names_by_label, pick_size_and_duration
-from capray.plotting.data.point_table import (
+from capray.plotting.captions.voters import describe_observers, describe_voters
+from capray.plotting.headline_figure.examples import has_example_line
+from capray.plotting.headline_figure.sentences import describe_examples_at_point
+from capray.plotting.headline_figure.summary_by_database import summarize_partition
+from capray.plotting.points.applicability import LEAST_REQUESTS, has_few_requests
+from capray.plotting.points.declared_facts import find_cap_examples
+from capray.plotting.points.partition_sides import SIDES
+from capray.plotting.points.plot_series import deadline_of, names_by_label, pick_size_and_duration
+from capray.plotting.sweep_summary.axis_effects import METHOD, configuration_of, find_axis_effects
+from capray.plotting.sweep_summary.point_table import (
     PointTable,
     Trials,
     build_point_table,
@@ -34,24 +42,13 @@ from capray.plotting.data.point_table import (
     shown_sides,
     stale_reads_cell,
 )
-from capray.plotting.data.point_thinning import choose_shown_points
-from capray.plotting.data.summary_by_database import summarize_partition
-from capray.plotting.data.voters import describe_observers, describe_voters
-from capray.plotting.prose.conditions import describe_conditions
-from capray.plotting.prose.headline import describe_examples_at_point
-from capray.plotting.prose.headline_examples import has_example_line
-from capray.plotting.prose.sweep_setup import (
+from capray.plotting.sweep_summary.point_thinning import choose_shown_points
+from capray.plotting.sweep_summary.sweep_setup import (
     describe_other_faults,
     describe_trials,
     describe_workloads,
 )
-from capray.plotting.prose.sweep_verdict import describe_sweep_verdict, is_fully_checked
-from capray.plotting.prose.unsettled_trials import (
-    describe_unsettled_trials,
-    may_hide_first_loss,
-    summarize_unsettled_trials,
-)
-from capray.sweep.anomalous_trials import (
+from capray.sweep.notes.anomalous_trials import (
     MOST_NAMED,
     Replay,
     anomalies_of,
@@ -59,7 +56,7 @@ from capray.sweep.anomalous_trials import (
     describe_anomaly,
     is_loss_of_custom_policy,
 )
-from capray.sweep.never_worked_text import describe_failed_sweep
+from capray.sweep.notes.never_worked_text import describe_failed_sweep
 from capray.sweep.storage.manifest import Manifest
 
 MAIN_COLUMNS = ("availability_during", "stale_share_ordered_during", "lost_writes")

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.plotting.data.plot_series import BROKE, TOTAL_WORKLOAD, WORKLOAD
-from capray.plotting.prose.headline import describe_partition_length
+from capray.plotting.headline_figure.sentences import describe_partition_length
+from capray.plotting.points.plot_series import BROKE, TOTAL_WORKLOAD, WORKLOAD
 
 MOST_LISTED = 3  # More alternatives than this are not listed.
 

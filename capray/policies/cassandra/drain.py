@@ -29,7 +29,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capray.policies.cassandra import messages as verb
-from capray.policies.cassandra.reads import DONE
+from capray.policies.cassandra.coordinator.reads import DONE
 from capray.replica import NEVER_US, Message
 
 if TYPE_CHECKING:

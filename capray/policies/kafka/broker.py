@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from capray.policies.kafka.fetcher import Fetcher
+from capray.policies.kafka.kraft.metadata import NOBODY, Image, Partition
 from capray.policies.kafka.lifecycle import ControllerChannel, Lifecycle
 from capray.policies.kafka.log import NO_PRODUCER
 from capray.policies.kafka.messages import (
@@ -37,7 +38,6 @@ from capray.policies.kafka.messages import (
     Produce,
     Produced,
 )
-from capray.policies.kafka.metadata import NOBODY, Image, Partition
 from capray.policies.kafka.partition import PartitionReplica
 from capray.replica import MS
 

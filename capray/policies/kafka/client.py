@@ -28,8 +28,8 @@ from capray.policies.kafka.connections import (
     Connections,
     backoff,
 )
+from capray.policies.kafka.kraft.metadata import NOBODY
 from capray.policies.kafka.messages import AskMetadata, ClusterMetadata
-from capray.policies.kafka.metadata import NOBODY
 from capray.policies.kafka.settings import ClientSettings
 from capray.replica import LONG_AGO_US, Replica
 

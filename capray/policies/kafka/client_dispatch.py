@@ -7,7 +7,7 @@ from collections.abc import Callable
 from capray.policies.kafka.client import Client, RequestListener
 from capray.policies.kafka.connections import Connections
 from capray.policies.kafka.consumer import Consumer
-from capray.policies.kafka.metadata import initial_partition_names
+from capray.policies.kafka.kraft.metadata import initial_partition_names
 from capray.policies.kafka.producer import Producer
 from capray.policies.kafka.settings import ClientSettings
 from capray.replica import Replica, Request

@@ -13,6 +13,8 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from capray.policies.kafka.connections import CLOSED, Connections, Then, backoff
+from capray.policies.kafka.kraft.metadata import NOBODY
+from capray.policies.kafka.kraft.quorum import Quorum
 from capray.policies.kafka.messages import (
     NOT_CONTROLLER,
     BrokerHeartbeat,
@@ -21,8 +23,6 @@ from capray.policies.kafka.messages import (
     Question,
     RegisterBroker,
 )
-from capray.policies.kafka.metadata import NOBODY
-from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Replica
 

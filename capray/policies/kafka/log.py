@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from capray.policies.kafka.metadata import Epochs
+from capray.policies.kafka.kraft.metadata import Epochs
 
 OFFSET = attrgetter("offset")
 NO_PRODUCER = -1

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import msgspec
 
+from capray.policies.kafka.kraft.metadata import Entry, Partition
 from capray.policies.kafka.log import Batch
-from capray.policies.kafka.metadata import Entry, Partition
 from capray.replica import ACK, READ, RESPONSE, WRITE, Message, messages_in
 
 NOT_CONTROLLER = "NOT_CONTROLLER"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.kafka.metadata import NOBODY
-from capray.policies.kafka.quorum import FETCH_WAIT_US, LEADER
+from capray.policies.kafka.kraft.metadata import NOBODY
+from capray.policies.kafka.kraft.quorum import FETCH_WAIT_US, LEADER
 from capray.replica import LONG_AGO_US, PendingWork
 
 if TYPE_CHECKING:

@@ -44,7 +44,18 @@ from capray.policies.kafka import status_text
 from capray.policies.kafka.broker import CLEAN_SHUTDOWN, Broker
 from capray.policies.kafka.client_dispatch import JavaClient
 from capray.policies.kafka.connections import Connections, connection_name
-from capray.policies.kafka.controller import Controller
+from capray.policies.kafka.kraft.controller import Controller
+from capray.policies.kafka.kraft.metadata import (
+    NOBODY,
+    Entry,
+    Image,
+    Partition,
+    Record,
+    initial_partition_names,
+    partition_number,
+)
+from capray.policies.kafka.kraft.metadata import Broker as Registration
+from capray.policies.kafka.kraft.quorum import Quorum
 from capray.policies.kafka.messages import (
     MESSAGES,
     AlterPartition,
@@ -67,19 +78,8 @@ from capray.policies.kafka.messages import (
     Versions,
     Vote,
 )
-from capray.policies.kafka.metadata import (
-    NOBODY,
-    Entry,
-    Image,
-    Partition,
-    Record,
-    initial_partition_names,
-    partition_number,
-)
-from capray.policies.kafka.metadata import Broker as Registration
 from capray.policies.kafka.partition import PartitionReplica
 from capray.policies.kafka.pending_work import find_pending_work
-from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.policies.kafka.switchover import switch_over
 from capray.replica import Action, Activity, Message, PendingWork, Replica, Request, Stream

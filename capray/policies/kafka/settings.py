@@ -13,8 +13,8 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from capray.errors import invalid_value
-from capray.policies.kafka.metadata import partition_number
-from capray.policies.kafka.replica_placement import place_round, place_round_without_racks
+from capray.policies.kafka.kraft.metadata import partition_number
+from capray.policies.kafka.kraft.replica_placement import place_round, place_round_without_racks
 from capray.replica import Settings
 from capray.replica.sites import Layout, site_count, site_of, site_order
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.kafka.metadata import NOBODY
+from capray.policies.kafka.kraft.metadata import NOBODY
 from capray.policies.kafka.partition import PartitionReplica
 from capray.replica import Activity
 from capray.replica.status_text import node_placeholder

@@ -23,11 +23,11 @@ import msgspec
 
 from capray.common.module_loads import count_edits
 from capray.errors import InputError, print_note
-from capray.ray_actors.user_files.module_files import is_user_module
-from capray.ray_actors.user_files.sent_files import Delivery, current_delivery
 from capray.scenario.fault_kinds import KINDS, kind_named
 from capray.scenario.faults import RECEIVED, load_user_fault_kind
 from capray.scenario.scenario import VALIDATED, Scenario
+from capray.user_files.module_files import is_user_module
+from capray.user_files.sent_files import Delivery, current_delivery
 
 STRUCT: Final = type(msgspec.Struct)
 FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a FieldInfo.

@@ -33,7 +33,7 @@ from capray.ray_actors.cluster.worker_bootstrap import (
     import_matching_copy,
     loaded_source_digest,
 )
-from capray.ray_actors.user_files.sent_files import working_dir_with_user_files
+from capray.user_files.sent_files import working_dir_with_user_files
 
 # Compiled modules stay behind, because they fit only the driver's platform and C library.
 UNSENT_FILES = ("*.so", "*.pyd", "__pycache__", ".*")

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.common.theme import join_names
-from capray.ray_actors.user_files.user_sources import MAIN_FILE
-from capray.sweep.provenance import HAS_UNKNOWN_INPUTS
 from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS
+from capray.user_files.user_sources import MAIN_FILE
 
 MOST_NAMES = 6
 

@@ -11,10 +11,10 @@ from capray.record.stored_records import is_simulated
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.point_differences import Line, is_significant, point_coordinate_columns
 from capray.sweep.comparison.point_matching import Place, group_by_point, match_points, place_of
-from capray.sweep.provenance import find_names_in_tables
+from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.trial_replay import scenario_of_row
 from capray.sweep.validity.corrections import describe_corrections, find_corrections, revisions_of
+from capray.sweep.validity.provenance import find_names_in_tables
 
 MOST_RULES = 3
 # The tables of a specification, each with the field that can name the user's code.

@@ -21,15 +21,15 @@ from capray.scenario.links import PRESETS, Link
 from capray.scenario.parse_settings import fields_of, settings_of
 from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
-from capray.sweep.comparable_spec import (
+from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.specification.comparable_spec import (
     SELECTION_FIELDS,
     SpecDifference,
     format_parameter,
     nested_differences,
 )
-from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
-from capray.sweep.places import identify_duration
-from capray.sweep.size_limit import OversizedSweep, require_feasible_size
+from capray.sweep.specification.point_key import identify_duration
+from capray.sweep.specification.size_limit import OversizedSweep, require_feasible_size
 from capray.sweep.storage.manifest import Manifest
 
 SETTINGS = "settings."

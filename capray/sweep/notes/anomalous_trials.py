@@ -24,7 +24,7 @@ from capray.common.theme import (
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
 from capray.record.stored_records import is_real
-from capray.sweep.trial_replay import replay_command, scenario_toml
+from capray.sweep.running.trial_replay import replay_command, scenario_toml
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

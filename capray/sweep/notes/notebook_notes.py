@@ -7,8 +7,8 @@ from html import escape
 from typing import TYPE_CHECKING
 
 from capray.measures.findings import is_needed_for_findings
-from capray.sweep.anomalous_trials import Replay, find_hidden_trials
-from capray.sweep.never_worked_text import describe_failed_sweep
+from capray.sweep.notes.anomalous_trials import Replay, find_hidden_trials
+from capray.sweep.notes.never_worked_text import describe_failed_sweep
 from capray.sweep.storage.rows import LazyRows
 
 if TYPE_CHECKING:

@@ -38,7 +38,7 @@ from capray.sweep.validity.row_comparison import (
 )
 
 if TYPE_CHECKING:
-    from capray.sweep.sweep_engine import SweepEngine
+    from capray.sweep.running.sweep_engine import SweepEngine
 
 ON_CLUSTER = "on the cluster"
 ON_DRIVER = "on the driver"

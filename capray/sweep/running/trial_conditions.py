@@ -18,8 +18,11 @@ from capray.replica.profile import SweepNote
 from capray.replica.sites import Layout
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
-from capray.sweep.axes import partition_fields
-from capray.sweep.partition_side_sizes import certain_side_sizes, sizes_of_separated_sides
+from capray.sweep.specification.axes import partition_fields
+from capray.sweep.specification.partition_side_sizes import (
+    certain_side_sizes,
+    sizes_of_separated_sides,
+)
 from capray.sweep.user_measures import AXIS_PREFIX
 
 PARTIAL = "partial"  # This stands for the sides of a partition that leaves them connected.

@@ -34,7 +34,7 @@ from capray.sweep.grid import (
     points,
     sweep_from_manifest,
 )
-from capray.sweep.places import place_of_row
+from capray.sweep.specification.point_key import place_of_row
 from capray.sweep.storage.manifest import SOURCES, Manifest
 
 # Between double quotes, such text means the same in POSIX shells and in PowerShell.

@@ -11,7 +11,7 @@ import msgspec
 
 from capray.errors import InputError, warn_input
 from capray.sweep.grid import Point, Sweep, points
-from capray.sweep.places import Place
+from capray.sweep.specification.point_key import Place
 from capray.sweep.validity.matching import identify_first_trial, most_seeds_of, name_grid_point
 
 OTHER_SCENARIO = (

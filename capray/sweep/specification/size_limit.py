@@ -7,7 +7,7 @@ from math import prod
 from typing import TYPE_CHECKING
 
 from capray.errors import InputError, invalid_value, print_note
-from capray.sweep.axes import axes_of_policy, find_field_varied_by_axis
+from capray.sweep.specification.axes import axes_of_policy, find_field_varied_by_axis
 
 if TYPE_CHECKING:
     from capray.sweep.grid import Grid, Sweep

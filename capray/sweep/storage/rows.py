@@ -16,7 +16,8 @@ from capray.common.plain_data import Row
 from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
 from capray.measures.measure import current_name, downgrade_row, find_column, unknown_metric
-from capray.sweep.export_tables import (
+from capray.sweep.storage.compact_rows import ColumnChoice, read_compact_rows
+from capray.sweep.storage.export_tables import (
     COORDINATE_COLUMNS,
     DISPLAY_NAME,
     infer_table_schema,
@@ -24,7 +25,6 @@ from capray.sweep.export_tables import (
     row_positions_in_table_order,
     select_row_cells,
 )
-from capray.sweep.storage.compact_rows import ColumnChoice, read_compact_rows
 from capray.sweep.storage.manifest import NO_MANIFEST, read_manifest
 from capray.sweep.storage.trial_lines import read_rows_at_offsets, stream_rows
 from capray.sweep.user_measures import AXIS_PREFIX

@@ -11,7 +11,7 @@ from types import ModuleType
 from capray.errors import InputError, invalid_value, warn_input
 from capray.experiments import PLACES
 from capray.replica.user_modules import MAIN
-from capray.sweep.study_registry import STUDIES, SweepStudy
+from capray.sweep.specification.study_registry import STUDIES, SweepStudy
 
 
 def scripts() -> dict[str, Path]:

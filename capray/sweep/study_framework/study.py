@@ -4,7 +4,7 @@ A study consists of a question, a sweep that investigates the question, and func
 trials into answers and an HTML report.
 
 A new built-in study is a script in `experiments/` with a value `STUDY`, and one line in `STUDIES`
-(capray/sweep/study_registry.py). A user's own study needs no such line, because `capray experiment
+(capray/sweep/specification/study_registry.py). A user's own study needs no such line, because `capray experiment
 ./mine.py` runs it.
 """
 
@@ -24,6 +24,12 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Sweep, Variant, sweep_from_manifest
 from capray.sweep.results import Results
 from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_replay import replay, scenario_of_row
+from capray.sweep.specification.study_registry import (
+    StudyUnavailable,
+    convert_study_errors_to_input_errors,
+    load_study,
+)
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.measured_vs_published import (
     UNKNOWN_CAUSE,
@@ -34,12 +40,6 @@ from capray.sweep.study_framework.measured_vs_published import (
     render_html_table,
 )
 from capray.sweep.study_framework.page_content import Page, Part
-from capray.sweep.study_registry import (
-    StudyUnavailable,
-    convert_study_errors_to_input_errors,
-    load_study,
-)
-from capray.sweep.trial_replay import replay, scenario_of_row
 
 Value = TypeVar("Value")
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from capray.errors import invalid_value
 from capray.sweep.grid import Sweep
-from capray.sweep.selection import matching_variants, select_configurations
+from capray.sweep.specification.selection import matching_variants, select_configurations
 from capray.sweep.study_framework.measured_vs_published import group_by
 
 

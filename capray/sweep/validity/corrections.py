@@ -1,7 +1,7 @@
 """Find the corrections of models and metrics that can explain a difference between two results.
 
 A resumed sweep, `capray compare` and `capray reproduce` all ask `find_corrections`. The corrections
-themselves are listed in `sweep/model_corrections.py` and `measures/corrections.py`.
+themselves are listed in `sweep/validity/model_corrections.py` and `measures/corrections.py`.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ from capray.policies import POLICIES, load
 from capray.record.stored_records import is_real
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.code_differences import join_first_names
-from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
-from capray.sweep.model_corrections import (
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
+from capray.sweep.validity.model_corrections import (
     LINK_AXIS_CORRECTION,
     ModelCorrection,
     has_corrected_link_axis,
 )
-from capray.sweep.model_corrections import REVISION as LATEST_MODEL_REVISION
-from capray.sweep.provenance import METRICS_REVISION, MODELS_REVISION
-from capray.sweep.storage.manifest import Manifest
+from capray.sweep.validity.model_corrections import REVISION as LATEST_MODEL_REVISION
+from capray.sweep.validity.provenance import METRICS_REVISION, MODELS_REVISION
 
 
 class Revisions(NamedTuple):

@@ -19,16 +19,16 @@ import msgspec
 
 from capray.common.atomic_write import replace_file, temporary_folder
 from capray.errors import InputError, InputWarning
-from capray.ray_actors.user_files.changed_files import find_changed_files
 from capray.record.stored_records import is_real
-from capray.sweep.comparable_spec import without_name_hash
 from capray.sweep.grid import Sweep, sweep_from_stored_spec
-from capray.sweep.provenance import HAS_UNKNOWN_INPUTS
+from capray.sweep.running.trial_locations import RAN_ON_FILE
+from capray.sweep.specification.comparable_spec import without_name_hash
 from capray.sweep.storage.manifest import SOURCES, Manifest, source_digests
 from capray.sweep.storage.trials_file import open_trials, stored_file
-from capray.sweep.trial_locations import RAN_ON_FILE
 from capray.sweep.validity.identity import Action, TrialIdentity, UnknownInputs, decide
 from capray.sweep.validity.matching import describe_changed_trials
+from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS
+from capray.user_files.changed_files import find_changed_files
 
 Spec = Mapping[str, Any]
 

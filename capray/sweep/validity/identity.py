@@ -11,9 +11,9 @@ from enum import Enum, auto
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from capray.ray_actors.user_files.module_files import list_file_names
-from capray.ray_actors.user_files.user_sources import MAIN_FILE
-from capray.sweep.comparable_spec import nested_differences
+from capray.sweep.specification.comparable_spec import nested_differences
+from capray.user_files.module_files import list_file_names
+from capray.user_files.user_sources import MAIN_FILE
 
 
 class UnknownInputs(NamedTuple):

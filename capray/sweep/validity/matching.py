@@ -16,15 +16,8 @@ from typing import Any
 import msgspec
 
 from capray.errors import InputError
-from capray.ray_actors.user_files.changed_files import find_changed_files
 from capray.record.stored_records import is_real
 from capray.scenario.links import inline_sample_files
-from capray.sweep.comparable_spec import (
-    describe_first_difference,
-    spec_with_larger_seed_count,
-    with_plain_name,
-    without_display_fields,
-)
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -33,12 +26,19 @@ from capray.sweep.grid import (
     points,
     sweep_from_stored_spec,
 )
-from capray.sweep.places import identify_duration
-from capray.sweep.provenance import MODELS_REVISION
+from capray.sweep.specification.comparable_spec import (
+    describe_first_difference,
+    spec_with_larger_seed_count,
+    with_plain_name,
+    without_display_fields,
+)
+from capray.sweep.specification.point_key import identify_duration
 from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_measures import register_user_measures
 from capray.sweep.validity.identity import TrialIdentity, decide
+from capray.sweep.validity.provenance import MODELS_REVISION
+from capray.user_files.changed_files import find_changed_files
 
 
 def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str:

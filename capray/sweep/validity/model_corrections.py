@@ -19,7 +19,7 @@ from capray.scenario.fault_kinds import kind_named
 from capray.scenario.fault_kinds.nodes import DiskFull
 from capray.scenario.scenario import Scenario
 from capray.simulation.net.settling import LIMIT_US
-from capray.sweep.axes import is_field_of_link
+from capray.sweep.specification.axes import is_field_of_link
 
 
 class ModelCorrection(NamedTuple):

@@ -7,10 +7,9 @@ from contextlib import suppress
 
 from capray.common.plain_data import Row
 from capray.errors import InputError
-from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 from capray.sweep.results import Results
+from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.trial_replay import scenario_of_row
 from capray.sweep.validity.corrections import (
     CURRENT_REVISIONS,
     Revisions,
@@ -18,6 +17,7 @@ from capray.sweep.validity.corrections import (
     find_corrections,
     revisions_of,
 )
+from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 from capray.sweep.validity.private_cache import read_valid_rows
 
 

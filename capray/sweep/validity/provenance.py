@@ -1,7 +1,7 @@
 """Record which code produced a results directory, so that a resumed sweep reuses only valid trials.
 
 The manifest stores a digest of capray's own code, and of each custom source file and data file that
-the user shares (`capray.ray_actors.user_files`). The package `validity` compares two such records.
+the user shares (`capray.user_files`). `matching.py` compares two such records.
 """
 
 from __future__ import annotations
@@ -16,26 +16,27 @@ from typing import Any, Final
 from capray.errors import NOTED
 from capray.measures.corrections import REVISION
 from capray.ray_actors.cluster.pickle_by_value import note_file_contents
-from capray.ray_actors.user_files.outdated_code import require_current_code
-from capray.ray_actors.user_files.private_inputs import PrivateInputs, script_option_digests
-from capray.ray_actors.user_files.user_sources import (
+from capray.replica.user_modules import MAIN
+from capray.scenario.faults import load_user_fault_kind
+from capray.scenario.remote_clients import ClientGroup, library_of
+from capray.scenario.scenario import Scenario
+from capray.sweep.specification.study_registry import import_study_module
+from capray.sweep.user_measures import load_user_measure
+from capray.sweep.validity.model_corrections import REVISION as REVISION_OF_MODELS
+from capray.user_files.outdated_code import require_current_code
+from capray.user_files.private_inputs import PrivateInputs, script_option_digests
+from capray.user_files.user_sources import (
     MAIN_FILE,
     extract_definitions_from_main_script,
     read_module_and_local_import_sources,
     read_profile_and_client_sources,
 )
-from capray.replica.user_modules import MAIN
-from capray.scenario.faults import load_user_fault_kind
-from capray.scenario.remote_clients import ClientGroup, library_of
-from capray.scenario.scenario import Scenario
-from capray.sweep.model_corrections import REVISION as REVISION_OF_MODELS
-from capray.sweep.study_registry import import_study_module
-from capray.sweep.user_measures import load_user_measure
 
 # These folders only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = (
     "commands/",
+    "explaining/",
     "plotting/",
     *(f"addons/{it}/" for it in ("benchmarks", "browser", "choose", "play", "why")),
 )
@@ -98,7 +99,7 @@ def _describe_user_files(
     private = PrivateInputs()
     if code or spec.get("files"):
         # Reading results does not need this module.
-        from capray.ray_actors.user_files.shared_files import choose_shared_files
+        from capray.user_files.shared_files import choose_shared_files
 
         sources, private = choose_shared_files(code, definitions, spec)
     if code:
@@ -113,7 +114,7 @@ def _describe_user_files(
 @cache
 def capray_source_digest() -> str:
     """Return a digest of the capray source files that can affect results."""
-    package = Path(__file__).parents[1]
+    package = Path(__file__).parents[2]
     state = hashlib.blake2b(digest_size=8)
     names = (path.relative_to(package) for path in package.rglob("*.py"))
     for name in sorted(names, key=lambda it: it.parts):

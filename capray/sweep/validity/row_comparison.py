@@ -15,8 +15,8 @@ from capray.common.plain_data import Row
 from capray.errors import warn_input
 from capray.measures.corrections import is_known_at_revision
 from capray.measures.measure import WINDOW_COUNTS, downgrade_row
+from capray.sweep.running.window_counts import has_older_form
 from capray.sweep.user_measures import is_user_measure_column
-from capray.sweep.window_counts import has_older_form
 
 RELATIVE_TOLERANCE = 1e-9
 FAILURE = "a failure"  # The column `record` of a failed rerun begins with these words.

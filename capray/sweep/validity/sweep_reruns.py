@@ -10,7 +10,6 @@ from capray.ray_actors.engines.engine import Engine
 from capray.ray_actors.jobs.job_ledger import JobLedger
 from capray.ray_actors.jobs.trial_jobs import Job, Outcome, Then
 from capray.scenario.scenario import Scenario
-from capray.sweep.driver_check import DriverCheck
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -20,6 +19,7 @@ from capray.sweep.grid import (
     points,
     trial_key,
 )
+from capray.sweep.running.driver_check import DriverCheck
 from capray.sweep.validity.row_comparison import FAILURE
 from capray.sweep.validity.verification import TrialRerunner
 

@@ -7,8 +7,8 @@ if that is cheap. The cost is estimated from counts, so every computer makes the
 from __future__ import annotations
 
 from capray.common.plain_data import Row
-from capray.ray_actors.jobs.trial_cost import MESSAGE_S, OPERATION_S, Traffic, estimate_cost
 from capray.scenario.scenario import Scenario
+from capray.sweep.running.trial_cost import MESSAGE_S, OPERATION_S, Traffic, estimate_cost
 
 MOST_CHEAP_CPU_S = 120
 

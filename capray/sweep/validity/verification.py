@@ -17,19 +17,10 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import InputError, print_note
 from capray.ray_actors.jobs.trial_jobs import Site
-from capray.ray_actors.user_files.module_files import list_file_names
-from capray.ray_actors.user_files.private_inputs import PrivateInputs, script_option_digests
-from capray.ray_actors.user_files.source_notes import are_results_temporary
 from capray.scenario.links import inline_sample_files
 from capray.scenario.scenario import Scenario
-from capray.sweep.driver_check import has_user_code
-from capray.sweep.progress import ProgressLine, progress_or_default
-from capray.sweep.provenance import (
-    HAS_UNKNOWN_INPUTS,
-    METRICS_REVISION,
-    MODELS_REVISION,
-    PRIVATE_INPUTS,
-)
+from capray.sweep.running.driver_check import has_user_code
+from capray.sweep.running.progress import ProgressLine, progress_or_default
 from capray.sweep.storage.manifest import SOURCES, Manifest, source_digests
 from capray.sweep.storage.rows import LazyRows
 from capray.sweep.storage.trial_lines import read_rows_at_offsets
@@ -54,6 +45,12 @@ from capray.sweep.validity.private_cache import (
     read_valid_rows,
     write_valid_rows,
 )
+from capray.sweep.validity.provenance import (
+    HAS_UNKNOWN_INPUTS,
+    METRICS_REVISION,
+    MODELS_REVISION,
+    PRIVATE_INPUTS,
+)
 from capray.sweep.validity.row_comparison import (
     compare_with_rerun,
     find_changes_on_resuming,
@@ -61,6 +58,9 @@ from capray.sweep.validity.row_comparison import (
     has_failed,
 )
 from capray.sweep.validity.upgrade_sample import UpgradeSample
+from capray.user_files.module_files import list_file_names
+from capray.user_files.private_inputs import PrivateInputs, script_option_digests
+from capray.user_files.source_notes import are_results_temporary
 
 
 class TrialRerunner:

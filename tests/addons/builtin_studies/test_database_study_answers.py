@@ -15,7 +15,7 @@ from capray.addons.builtin_studies.mongodb.trial_metrics import COMPARED_METRICS
 from capray.addons.builtin_studies.mysql.real_data import METRICS as MYSQL_METRICS
 from capray.addons.builtin_studies.postgres_failover.real_data import MEASURES
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
-from capray.addons.builtin_studies.real_servers_metrics import COLUMNS
+from capray.addons.builtin_studies.real_server_runs.metrics import COLUMNS
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.experiments.mysql import MODE_COLUMNS

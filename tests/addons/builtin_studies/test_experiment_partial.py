@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from capray.addons.builtin_studies.partial_partition_outcomes import (
+from capray.addons.builtin_studies.partial_partition.outcomes import (
     CHANGES,
     FEW,
     SERVES,
@@ -18,11 +18,11 @@ from capray.addons.builtin_studies.partial_partition_outcomes import (
     outcome_of,
     row_of,
 )
-from capray.addons.builtin_studies.partial_partition_report import (
+from capray.addons.builtin_studies.partial_partition.report import (
     format_outcome_cell,
     summarize_outcomes,
 )
-from capray.addons.builtin_studies.partial_partition_rules import (
+from capray.addons.builtin_studies.partial_partition.rules import (
     OMNI,
     PAPER,
     PRE_VOTE,

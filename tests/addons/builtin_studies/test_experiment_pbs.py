@@ -40,7 +40,7 @@ from capray.addons.builtin_studies.pbs.study import (
     run_study,
 )
 from capray.commands.reproduce import reproduce_directory
-from capray.commands.support.experiment_script_cli import parser
+from capray.commands.support.scripts.experiment_script_cli import parser
 from capray.errors import InputError
 from capray.plotting.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial

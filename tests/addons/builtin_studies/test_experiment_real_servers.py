@@ -16,8 +16,8 @@ import pytest
 from support.recordings import REAL_SERVERS
 
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
-from capray.addons.builtin_studies.real_servers_metrics import COLUMNS, row_of, script_measures
-from capray.addons.builtin_studies.real_servers_report import (
+from capray.addons.builtin_studies.real_server_runs.metrics import COLUMNS, row_of, script_measures
+from capray.addons.builtin_studies.real_server_runs.report import (
     answer_of,
     median_interval,
     repeat_run_columns,
@@ -32,7 +32,7 @@ from capray.scenario.scenario import from_dict
 from capray.simulation.nodes.client import NEVER_US, Client
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.import_runs import read_real_server_record, read_real_server_run_index
+from capray.sweep.storage.import_runs import read_real_server_record, read_real_server_run_index
 from capray.sweep.study_framework.measured_vs_published import Answer
 
 pytestmark = pytest.mark.extended

@@ -11,8 +11,8 @@ import msgspec
 import pytest
 from support.recordings import REAL_SERVERS
 
-from capray.addons.builtin_studies.real_servers_data import MEASUREMENTS
-from capray.addons.builtin_studies.zookeeper_metrics import (
+from capray.addons.builtin_studies.real_server_runs.data import MEASUREMENTS
+from capray.addons.builtin_studies.zookeeper.metrics import (
     LIMIT,
     REAL_METRICS,
     TICK,
@@ -24,7 +24,7 @@ from capray.errors import InputError
 from capray.experiments import zookeeper_minority as script
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.import_runs import read_real_server_record
+from capray.sweep.storage.import_runs import read_real_server_record
 from capray.sweep.study_framework.measured_vs_published import Answer
 from capray.sweep.study_framework.study import read_study_results
 

@@ -10,7 +10,7 @@ import pytest
 from capray.addons.builtin_studies.kafka_metrics import FATES
 from capray.commands.experiment import parse_request
 from capray.experiments.kafka import answers, draw_outcomes_svg, page
-from capray.plotting.figures.static.message_outcomes_by_config import (
+from capray.plotting.study_reports.message_outcomes_by_config import (
     COUNT,
     MessageOutcomes,
     draw_messages,

@@ -18,9 +18,9 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.raft_answers import PUBLISHED_SCENARIOS
+from capray.addons.builtin_studies.raft.answers import PUBLISHED_SCENARIOS
 from capray.addons.builtin_studies.real_measurements import parse_measurements
-from capray.addons.builtin_studies.real_servers_data import REPEATED
+from capray.addons.builtin_studies.real_server_runs.data import REPEATED
 from capray.commands.experiment import parse_request
 from capray.common.plain_data import Row
 from capray.experiments import real_servers

@@ -9,8 +9,8 @@ import msgspec
 import pytest
 from support.extended import extended
 
-from capray.addons.builtin_studies.members_outcomes import ADD, REMOVE, row_of
-from capray.addons.builtin_studies.members_report import format_case_cell
+from capray.addons.builtin_studies.member_replacement.outcomes import ADD, REMOVE, row_of
+from capray.addons.builtin_studies.member_replacement.report import format_case_cell
 from capray.commands.experiment import parse_request
 from capray.experiments.members import CASES, answers, page
 from capray.simulation.trial import simulate

@@ -16,7 +16,7 @@ import msgspec
 import pytest
 from support.recordings import REAL_SERVERS
 
-from capray.addons.builtin_studies.raft_answers import (
+from capray.addons.builtin_studies.raft.answers import (
     LIMIT_US,
     PUBLISHED,
     SPLIT_LATENCY_US,
@@ -28,9 +28,9 @@ from capray.addons.builtin_studies.raft_answers import (
     rows_with_label,
     split_vote_probability,
 )
-from capray.addons.builtin_studies.raft_report import page
+from capray.addons.builtin_studies.raft.report import page
 from capray.addons.builtin_studies.real_comparison import recovery_with_idle_time
-from capray.addons.builtin_studies.real_servers_data import MEASUREMENTS
+from capray.addons.builtin_studies.real_server_runs.data import MEASUREMENTS
 from capray.addons.real_servers.agreement import judge_agreement
 from capray.addons.real_servers.comparison import SIMULATED_SEEDS
 from capray.commands.experiment import parse_request
@@ -178,7 +178,7 @@ def test_a_timeout_range_that_never_elects_a_leader_stops_after_the_pilot_trials
 ) -> None:
     """Members whose timeouts do not differ stand together for ever: no more than a pilot is run of
     them, all of the range beside them."""
-    monkeypatch.setattr("capray.addons.builtin_studies.raft_answers.PILOT", 4)
+    monkeypatch.setattr("capray.addons.builtin_studies.raft.answers.PILOT", 4)
     words = "--range 150-150 20-30 --heartbeat-ms 5 --latency-ms 2 2.5 --trials 8"
     _, sweep, given = parse_request("raft_elections", words.split())
     sweep = msgspec.structs.replace(sweep, after_us=1_000_000)

@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
-from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS
-from capray.addons.builtin_studies.redis_answers import compare_real_loss
+from capray.addons.builtin_studies.real_server_runs.data import LONGER_PARTITIONS
+from capray.addons.builtin_studies.redis.answers import compare_real_loss
 from capray.commands.experiment import parse_request, run_study
 from capray.errors import InputError
 from capray.sweep.run import run_sweep

@@ -5,7 +5,10 @@ import random
 import pytest
 from support.config_samples import read
 
-from capray.addons.configs.requirements import accept_unmodelled_keys, with_risks_of_faults
+from capray.addons.configs.table_of_faults.requirements import (
+    accept_unmodelled_keys,
+    with_risks_of_faults,
+)
 
 DISABLED = "hinted_handoff_disabled_datacenters"
 KEYSPACE = (

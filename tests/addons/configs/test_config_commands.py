@@ -13,10 +13,10 @@ from support.command_line import run_cli
 
 import capray
 from capray.addons.choose.question import enumerate_candidates, fill_question_defaults
+from capray.addons.configs.table_of_faults.usual_faults import fault_length_us, usual_faults
 from capray.addons.configs.tuning import with_current_candidate
-from capray.addons.configs.usual_faults import fault_length_us, usual_faults
 from capray.commands.choose import question_of
-from capray.commands.support.config_options import sweep_from_config
+from capray.commands.support.trials.config_options import sweep_from_config
 from capray.errors import InputError
 from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.scenario.scenario import from_dict
@@ -47,9 +47,13 @@ def folder(tmp_path, monkeypatch):
     Path("compose.yml").write_text(COMPOSE)
     Path("<b>sentinel.conf").write_text(SENTINEL)
     Path("zoo.cfg").write_text("tickTime=700\nsyncLimit=3\n")
-    monkeypatch.setattr("capray.addons.configs.fault_table.seed_count", lambda nodes: 1)
-    monkeypatch.setattr("capray.addons.configs.usual_faults.USUAL_LENGTH_US", 12_000_000)
-    monkeypatch.setattr("capray.addons.configs.usual_faults.AFTER_DETECTION_US", 0)
+    monkeypatch.setattr(
+        "capray.addons.configs.table_of_faults.fault_table.seed_count", lambda nodes: 1
+    )
+    monkeypatch.setattr(
+        "capray.addons.configs.table_of_faults.usual_faults.USUAL_LENGTH_US", 12_000_000
+    )
+    monkeypatch.setattr("capray.addons.configs.table_of_faults.usual_faults.AFTER_DETECTION_US", 0)
 
 
 def assert_no_secret(*texts: str) -> None:
@@ -104,7 +108,7 @@ def test_the_table_precedes_the_search_for_a_fix_which_no_advice_skips(monkeypat
     printed = []
     monkeypatch.setattr("capray.ray_actors.engines.process_pool.run_in_process_pool", run_local)
     monkeypatch.setattr(
-        "capray.addons.configs.fault_table.find_fix",
+        "capray.addons.configs.table_of_faults.fault_table.find_fix",
         lambda *_: printed.append(capsys.readouterr().out),
     )
     command = ("run", "--config", "zoo.cfg", "--nodes", "1", "--total-rate", "2")

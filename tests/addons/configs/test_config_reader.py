@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 from support.config_samples import SAMPLES, services
 
 import capray
-from capray.addons.configs.parsing.line_files import parse_lines
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.cluster_from_files import read_cluster
+from capray.addons.configs.file_formats.line_files import parse_lines
+from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.products import formats
-from capray.addons.configs.reader import read_cluster
 from capray.addons.configs.set_options import translate_set_options
 from capray.errors import InputError, InputWarning
 from capray.policies import load

@@ -8,8 +8,8 @@ import pytest
 from support.config_samples import SAMPLES, bitnami, resource, services
 
 import capray
-from capray.addons.configs.fault_table import plan_fault_rows
-from capray.addons.configs.requirements import (
+from capray.addons.configs.table_of_faults.fault_table import plan_fault_rows
+from capray.addons.configs.table_of_faults.requirements import (
     accept_unmodelled_keys,
     describe_unsafe_keys,
     with_risks_of_faults,

@@ -5,9 +5,12 @@ from support.config_samples import compose, container, read
 
 import capray
 from capray.addons.configs.advice.checked_lines import checked_lines
-from capray.addons.configs.requirements import accept_unmodelled_keys, with_risks_of_schedule
+from capray.addons.configs.table_of_faults.requirements import (
+    accept_unmodelled_keys,
+    with_risks_of_schedule,
+)
+from capray.explaining.trial.outage import describe_outage
 from capray.measures import readings
-from capray.plotting.prose.outage import describe_outage
 from capray.scenario.faults import Fault
 
 SWITCH, TIMEOUT = "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_timeout"

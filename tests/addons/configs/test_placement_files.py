@@ -7,7 +7,11 @@ from typing import Any
 import pytest
 
 from capray import read_config
-from capray.commands.support.config_options import NO_RACKS, read_config_under, sweep_from_config
+from capray.commands.support.trials.config_options import (
+    NO_RACKS,
+    read_config_under,
+    sweep_from_config,
+)
 from capray.errors import InputWarning
 from capray.scenario.scenario import from_dict
 

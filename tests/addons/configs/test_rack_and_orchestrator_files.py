@@ -12,7 +12,10 @@ import pytest
 from support.config_samples import compose, container, read
 
 from capray import InputError
-from capray.addons.configs.requirements import accept_unmodelled_keys, with_risks_of_faults
+from capray.addons.configs.table_of_faults.requirements import (
+    accept_unmodelled_keys,
+    with_risks_of_faults,
+)
 
 RACKDC, TOPOLOGY = "cassandra-rackdc.properties", "cassandra-topology.properties"
 LIST = ["member-list"]

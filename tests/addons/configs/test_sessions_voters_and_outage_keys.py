@@ -5,12 +5,15 @@ import re
 import pytest
 
 import capray
-from capray.addons.configs import describe
-from capray.addons.configs.fault_table import FaultTable
-from capray.addons.configs.fault_trials import FaultRow
 from capray.addons.configs.products import formats
-from capray.addons.configs.requirements import accept_unmodelled_keys, why_requirements_cannot_pass
-from capray.addons.configs.usual_faults import usual_faults
+from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults.fault_table import FaultTable
+from capray.addons.configs.table_of_faults.fault_trials import FaultRow
+from capray.addons.configs.table_of_faults.requirements import (
+    accept_unmodelled_keys,
+    why_requirements_cannot_pass,
+)
+from capray.addons.configs.table_of_faults.usual_faults import usual_faults
 from capray.addons.configs.voter_zones import describe_voter_zones
 from capray.scenario.scenario import from_dict
 

@@ -15,7 +15,7 @@ from generators.chromium import CHROMIUM, Browser, open_browser
 from capray.addons.play.animation.select_compared_policies import build_session_from_file
 from capray.addons.play.player_page import render_player_page
 from capray.addons.play.server import Server
-from capray.commands.support.narrate_story import operations_of
+from capray.commands.support.trials.narrate_story import operations_of
 from capray.scenario.stories.story import read_story
 from capray.simulation.trial import simulate
 

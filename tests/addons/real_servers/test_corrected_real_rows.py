@@ -6,7 +6,8 @@ import pytest
 from support.mock_sandbox import replace_sandbox
 
 from capray import Grid, Sweep, Variant, run_sweep
-from capray.sweep import provenance, run
+from capray.sweep import run
+from capray.sweep.validity import provenance
 
 VARIANTS = [Variant(label="single", policy="rdbms")]
 GRIDS = [Grid(nodes=[3], durations=["1s"])]

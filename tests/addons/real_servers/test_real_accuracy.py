@@ -24,7 +24,7 @@ from capray.record.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.results import Results
-from capray.sweep.trial_replay import scenario_of_row
+from capray.sweep.running.trial_replay import scenario_of_row
 
 
 def schedule(name, real_s, simulated_s, lost=(0, [0, 0]), **fields):

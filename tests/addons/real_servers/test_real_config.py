@@ -8,8 +8,8 @@ import pytest
 from support.command_line import run_cli
 from support.mock_sandbox import replace_sandbox
 
-from capray.addons.configs import fault_table, real_faults, usual_faults
-from capray.addons.configs.fault_trials import FaultRow
+from capray.addons.configs.table_of_faults import fault_table, real_faults, usual_faults
+from capray.addons.configs.table_of_faults.fault_trials import FaultRow
 from capray.addons.real_servers import engine
 from capray.errors import InputError
 from capray.scenario.scenario import from_dict

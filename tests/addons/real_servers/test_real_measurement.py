@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from capray.addons.real_servers import ConnectionPool, LogEntry, Rejected
-from capray.addons.real_servers.relay import Impairment, PacketPath
+from capray.addons.real_servers.network.relay import Impairment, PacketPath
 from capray.addons.real_servers.replica_log import ReplicaLog
 from capray.scenario.scenario import from_dict
 

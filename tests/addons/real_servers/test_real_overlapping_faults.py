@@ -19,7 +19,8 @@ from capray.addons.real_servers.plan import TrialPlan
 from capray.scenario.scenario import from_dict
 
 pytest.importorskip("psutil")
-from capray.addons.real_servers import bridge, network_actor, node
+from capray.addons.real_servers import network_actor, node
+from capray.addons.real_servers.network import bridge
 
 SECOND = 1_000_000
 

@@ -19,7 +19,7 @@ from capray.addons.real_servers.plan import plan_trial
 from capray.errors import TrialsFailed
 from capray.record.stored_records import load_record
 from capray.scenario.scenario import from_dict
-from capray.sweep.trial_replay import replay
+from capray.sweep.running.trial_replay import replay
 
 pytestmark = pytest.mark.skipif(
     not os.environ.get("CAPRAY_REAL"),

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from capray.addons.searching.claims import CLAIMS
 from capray.addons.searching.diagram import MOST_MESSAGES, excerpt_violation
 from capray.addons.searching.evaluate import run
-from capray.plotting.figures.static.sequence_diagram import draw_sequence_diagram
+from capray.plotting.single_trial.sequence_diagram import draw_sequence_diagram
 from capray.scenario.stories.story import story_from_dict
 
 STALE_READ = """

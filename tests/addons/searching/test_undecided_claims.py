@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from capray.addons.searching.claims import CLAIMS
 from capray.addons.searching.evaluate import run
 from capray.addons.searching.finished_trial import FinishedTrial, Undecided
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
 from capray.measures.measure import measure
 from capray.measures.story_expectations import ExpectationResult
 from capray.scenario.scenario import from_dict

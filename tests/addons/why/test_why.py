@@ -17,10 +17,10 @@ from capray.addons.why.describe_findings import explain_bad_outcome
 from capray.addons.why.failure_probability_plot import draw_why, why_section
 from capray.addons.why.narrate_events import narrate_events_until
 from capray.addons.why.reseeded_trial_forks import ForkRunner
-from capray.commands.support.trial_options import NamedTrial
+from capray.commands.support.trials.trial_options import NamedTrial
 from capray.commands.why import explain, find_failure_causes
 from capray.errors import InputError, TrialsFailed
-from capray.plotting.prose.trial import summarize_trial
+from capray.explaining.trial.summary import summarize_trial
 from capray.replica import Replica
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import story_from_dict

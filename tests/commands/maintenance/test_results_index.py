@@ -18,7 +18,7 @@ from capray.commands.maintenance.results_index import (
     render_index,
     write_index,
 )
-from capray.plotting.data.correction_notes import describe_pending_corrections
+from capray.plotting.curves.correction_notes import describe_pending_corrections
 from capray.plotting.pages.stored_answer import first_sentence
 
 

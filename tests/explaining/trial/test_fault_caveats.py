@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from capray.commands.terminal.trial_summary import print_trial_summary
+from capray.commands.terminal.run_output.trial_summary import print_trial_summary
+from capray.explaining.trial.fault_caveats import fault_notes
 from capray.measures.measure import measure
-from capray.plotting.fault_caveats import fault_notes
 from capray.scenario.faults import placed_by_leader
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from capray import Grid, Record, Sweep, Variant, measure, simulate
-from capray.commands.terminal.trial_text import list_setup
-from capray.plotting.fault_caveats import fault_notes
-from capray.plotting.placements import describe_sweep_placements
+from capray.commands.terminal.run_output.trial_text import list_setup
+from capray.explaining.trial.fault_caveats import fault_notes
+from capray.explaining.trial.placements import describe_sweep_placements
 from capray.policies import POLICIES
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario, from_dict

@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 from support.operations import operation
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
 from capray.common.theme import percent
+from capray.explaining.trial.request_tallies import RequestOutcome
+from capray.explaining.trial.story_formatting import print_story
+from capray.explaining.trial.summary import describe_trial, find_outcome_phases, summarize_trial
+from capray.explaining.violation.requests import describe_response
 from capray.measures.measure import measure
-from capray.plotting.data.request_tallies import RequestOutcome
-from capray.plotting.figures.static.request_strips import draw_trial
-from capray.plotting.pages.trial_section import outcome_entropy
-from capray.plotting.prose.requests import describe_response
-from capray.plotting.prose.story_formatting import print_story
-from capray.plotting.prose.trial import describe_trial, find_outcome_phases, summarize_trial
+from capray.plotting.pages.report_sections.trial_section import outcome_entropy
+from capray.plotting.single_trial.request_strips import draw_trial
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import KINDS, FaultKind
 from capray.scenario.scenario import from_dict

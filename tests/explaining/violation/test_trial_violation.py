@@ -7,9 +7,12 @@ from random import Random
 import pytest
 from support.operations import operation
 
+from capray.explaining.violation.one_sentence import (
+    describe_level_violation,
+    describe_trial_violation,
+)
 from capray.measures.checkers.check import check
 from capray.measures.checkers.linearizability.check import linearizable_register
-from capray.plotting.prose.trial_violation import describe_level_violation, describe_trial_violation
 from capray.record.record import Operation, Record
 
 S = 1_000_000

@@ -10,7 +10,7 @@ import pytest
 from support.operations import operation
 
 from capray.commands.check import check
-from capray.plotting.prose.violation import describe_value
+from capray.explaining.violation.linearizability import describe_value
 from capray.record.history_files import write_history
 from capray.record.record import Operation
 

@@ -9,9 +9,9 @@ from support.operations import operation
 from support.record_builders import measure_history
 from support.recordings import KAFKA
 
+from capray.explaining.trial.summary import describe_trial, summarize_trial
 from capray.measures.inputs.register_view import as_registers
 from capray.measures.measure import measure
-from capray.plotting.prose.trial import describe_trial, summarize_trial
 from capray.record.history_files import read_history
 from capray.record.record import FaultWindow, Operation, Record
 

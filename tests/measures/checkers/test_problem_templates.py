@@ -4,9 +4,9 @@ from string import Formatter
 
 import pytest
 
+from capray.explaining.violation.proof import describe_evidence
 from capray.measures.checkers import problem_templates
 from capray.measures.checkers.problem_templates import NEVER_WRITTEN, parse_problem
-from capray.plotting.prose.proof import describe_evidence
 
 TEMPLATES = [
     text

@@ -5,7 +5,7 @@ from support.expiring_cassandra import EXPECTED_READS, purge_scenario, successfu
 
 from capray.addons.play.animation.anomalies import find_trial_anomalies
 from capray.addons.play.animation.verdict import verdict_of
-from capray.commands.terminal.story_outcome_text import summarize_verdict
+from capray.commands.terminal.run_output.story_outcome_text import summarize_verdict
 from capray.measures import corrections
 from capray.measures.checkers.check import check
 from capray.measures.findings import findings_of
@@ -15,7 +15,7 @@ from capray.policies.cassandra.missed_writes import describe_needed_repair
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.model_corrections import CORRECTIONS
+from capray.sweep.validity.model_corrections import CORRECTIONS
 
 SETTINGS = {
     "cassandra": {"gc_grace": "20s", "hinted_handoff": False, "read_consistency": "ALL"},

@@ -3,7 +3,7 @@
 import pytest
 from support.operations import operation
 
-from capray.commands.terminal.trial_summary import by_region
+from capray.commands.terminal.run_output.trial_summary import by_region
 from capray.measures.measure import downgrade_row, measure
 from capray.record.record import ClientPlacement, Record
 from capray.simulation.trial import simulate

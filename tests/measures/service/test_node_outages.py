@@ -6,8 +6,8 @@ from support.operations import operation
 from support.record_builders import S, crash_window, partition_window, record
 
 import capray
+from capray.explaining.trial.outage import describe_gap
 from capray.measures.readings import Doubt, Kind, read, read_slower_node_outage
-from capray.plotting.prose.outage import describe_gap
 from capray.record.record import FaultWindow
 
 CUT = partition_window(2 * S, 30 * S, (0,), (1, 2))

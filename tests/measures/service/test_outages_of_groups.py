@@ -6,14 +6,14 @@ from support import group_outage_oracle as oracle
 
 from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
+from capray.explaining.trial.outage import describe_outage
 from capray.measures.conditions import suggest_rate
 from capray.measures.corrections import CORRECTIONS
 from capray.measures.readings import read
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.plotting.prose.outage import describe_outage
 from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
 from capray.scenario.scenario import from_dict
-from capray.sweep.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
+from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 
 S = 1_000_000
 WEB, BATCH = 0, 1

@@ -1,6 +1,6 @@
 """The sentences below an experiment's own answer count every kind of anomaly."""
 
-from capray.plotting.prose.answer_caveats import describe_answer_caveats
+from capray.plotting.captions.answer_caveats import describe_answer_caveats
 
 CLEAN = {"label": "clean", "nodes": 3, "lost_writes": 0, "linearizable": "valid"}
 

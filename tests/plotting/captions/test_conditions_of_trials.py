@@ -6,18 +6,18 @@ import pytest
 
 from capray import Grid, Sweep, Variant
 from capray.measures.readings import read
-from capray.plotting.data.plot_series import ZONES, read_point
-from capray.plotting.prose.conditions import (
+from capray.plotting.captions.conditions import (
     CONDITION_COLUMNS,
     describe_conditions,
     split_of,
 )
+from capray.plotting.points.plot_series import ZONES, read_point
 from capray.scenario.partition_shapes import resolve
 from capray.sweep.comparison.paired_trials import compare_paired_trials
 from capray.sweep.grid import points
-from capray.sweep.partition_side_sizes import certain_side_sizes
 from capray.sweep.results import digest
 from capray.sweep.run import run_one_trial
+from capray.sweep.specification.partition_side_sizes import certain_side_sizes
 from capray.sweep.validity.row_comparison import compare_with_rerun
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from capray.commands.sweep_progress_and_report import sweep_and_report
-from capray.plotting.prose.sweep_faults import describe_sweep_faults
+from capray.plotting.captions.sweep_faults import describe_sweep_faults
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.sweep.grid import Sweep, sweep_from_dict, sweep_to_dict
 

@@ -11,15 +11,15 @@ from support.headline_rows import LOSER, SLOW, S, cut_of, summary_text
 
 import capray
 from capray.commands.terminal.nine_database_table import format_sweep_table
-from capray.plotting.data.curves import build_curves, metric_for
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.figures.interactive.curves_plot import line_traces
-from capray.plotting.figures.static.headline_bars import draw_headline_bars
+from capray.plotting.captions.unsettled_trials import GROWTH_NOTE
+from capray.plotting.curves.curves_plotly import line_traces
+from capray.plotting.curves.panels import build_curves, metric_for
+from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.plotting.pages.curves_html import curves_as_html
-from capray.plotting.pages.first_screen import build_sweep_overview
+from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
+from capray.plotting.pages.report_sections.trial_section import trial_section
 from capray.plotting.pages.sections import run_section
-from capray.plotting.pages.trial_section import trial_section
-from capray.plotting.prose.unsettled_trials import GROWTH_NOTE
+from capray.plotting.points.plot_series import normalize_rows
 from capray.record.record import Unsettled
 
 LOSSY = LOSER | {"lost_writes": 20}

@@ -3,8 +3,8 @@
 import pytest
 
 from capray import Grid, Sweep, Variant
+from capray.plotting.captions.conditions import describe_conditions
 from capray.plotting.pages.sweep_page import prepare_summary_rows
-from capray.plotting.prose.conditions import describe_conditions
 from capray.sweep.grid import points, sweep_to_dict
 
 

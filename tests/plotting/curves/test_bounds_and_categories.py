@@ -8,12 +8,12 @@ import pytest
 from support.curve_rows import slow_to_converge, trials
 
 import capray
+from capray.plotting.curves.curves_plotly import plot_curves_figure
+from capray.plotting.curves.curves_svg import NARROW, WIDE, draw_curves_svg
+from capray.plotting.curves.layout.plot_frame import BOUND_MARKER
+from capray.plotting.curves.panels import curves_as_csv, metric_for
+from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
 from capray.plotting.curves_file import load_curves
-from capray.plotting.data.curves import curves_as_csv, metric_for
-from capray.plotting.figures.interactive.curves_plot import plot_curves_figure
-from capray.plotting.figures.interactive.plotly_sheet import plot_curves_as_drawn
-from capray.plotting.figures.static.curves_svg import NARROW, WIDE, draw_curves_svg
-from capray.plotting.figures.static.plot_frame import BOUND_MARKER
 
 UNSETTLED = {"unsettled": "no leader", "unsettled_loss": True}
 METRICS = ["availability_during", "stale_share_ordered_during", "lost_writes"]

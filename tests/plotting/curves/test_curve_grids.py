@@ -16,14 +16,14 @@ from support.command_line import run_cli
 
 import capray
 from capray.errors import duration_us
+from capray.plotting.curves.curves_plotly import plot_curves_figure
+from capray.plotting.curves.curves_svg import draw_curves_svg
+from capray.plotting.curves.panels import Curves, curves_as_csv
 from capray.plotting.curves_file import load_curves
-from capray.plotting.data.curves import Curves, curves_as_csv
-from capray.plotting.figures.interactive.curves_plot import plot_curves_figure
-from capray.plotting.figures.interactive.style import show_value
-from capray.plotting.figures.static.canvas import PAGE
-from capray.plotting.figures.static.curves_svg import draw_curves_svg
-from capray.sweep.axes import axis_result_columns
+from capray.plotting.drawing.canvas import PAGE
+from capray.plotting.drawing.style import show_value
 from capray.sweep.grid import points
+from capray.sweep.specification.axes import axis_result_columns
 
 Rows = list[dict[str, Any]]
 METRIC = "availability_during"

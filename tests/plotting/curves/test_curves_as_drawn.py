@@ -9,9 +9,9 @@ from support.curve_rows import grid, slow_to_converge, trials
 
 import capray
 from capray.errors import InputWarning
+from capray.plotting.curves.curves_svg import draw_curves_svg
+from capray.plotting.curves.plotly_sheet import SCREEN_WIDTH, plot_curves_as_drawn
 from capray.plotting.curves_file import load_curves
-from capray.plotting.figures.interactive.plotly_sheet import SCREEN_WIDTH, plot_curves_as_drawn
-from capray.plotting.figures.static.curves_svg import draw_curves_svg
 from capray.plotting.pages.figure_html import strip_markup
 
 OVERWRITING = {"policy": "cassandra", "lost_writes": 0, "conflicts": 3, "linearizable": "invalid"}

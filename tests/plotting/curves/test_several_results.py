@@ -12,9 +12,9 @@ from support.compared_sweeps import COMPARISONS, run_compared_sweeps
 from support.curve_rows import grid, trials
 
 import capray
+from capray.plotting.comparison.curve_comparison import build_comparison_curves
+from capray.plotting.curves.several_results import PlottedResult
 from capray.plotting.curves_file import load_curves
-from capray.plotting.data.curve_comparison import build_comparison_curves
-from capray.plotting.data.curve_results import PlottedResult
 
 METRICS = ["availability_during", "lost_writes"]
 

@@ -11,8 +11,7 @@ import plotly.graph_objects as go
 import pytest
 
 from capray.errors import InputError
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.figures.files import (
+from capray.plotting.export.files import (
     PictureFormat,
     apply_picture_format,
     resolve_file_format,
@@ -20,7 +19,8 @@ from capray.plotting.figures.files import (
     write_figure,
     write_pictures,
 )
-from capray.plotting.figures.for_print import as_csv, build_print_figures
+from capray.plotting.export.for_print import as_csv, build_print_figures
+from capray.plotting.points.plot_series import normalize_rows
 from capray.plotting.results_directory import save_figures
 from capray.sweep.results import Results
 
@@ -96,7 +96,7 @@ def test_each_exported_file_has_the_format_of_its_extension(
 
 
 def test_an_svg_gets_the_requested_width_and_font() -> None:
-    from capray.plotting.figures.static.canvas import FONT
+    from capray.plotting.drawing.canvas import FONT
 
     made = apply_picture_format(SVG.format(FONT), PictureFormat(186, 'Mine "One"'))
     assert 'width="186pt" height="50pt"' in made and "Mine &quot;One&quot;, system-ui" in made
@@ -144,7 +144,7 @@ def test_an_invalid_format_or_width_is_rejected() -> None:
 def test_figures_are_named_after_metrics_and_their_old_file_names_still_work(tmp_path, monkeypatch):
     keys = ("allowed", "answered", "lengths", "signature", "sizes")
     figures = ({key: f"<svg>{key}</svg>" for key in keys}, {key: f"{key}\n" for key in keys})
-    monkeypatch.setattr("capray.plotting.figures.for_print.build_print_figures", lambda *_: figures)
+    monkeypatch.setattr("capray.plotting.export.for_print.build_print_figures", lambda *_: figures)
     for name in ("manifest.json", "trials.jsonl"):
         (tmp_path / name).symlink_to(RESULTS / name)
     (tmp_path / "figures").mkdir()

@@ -15,13 +15,13 @@ from support.curve_rows import trials
 import capray
 from capray.errors import InputWarning
 from capray.plotting.curves_file import load_curves, load_stored_plot
-from capray.plotting.figures.files import POINT, svg_size
-from capray.plotting.figures.paper_fit import (
+from capray.plotting.export.files import POINT, svg_size
+from capray.plotting.export.paper_fit import (
     adapt_for_paper,
     describe_needed_widths,
     draw_curves_for_paper,
 )
-from capray.plotting.plot_arguments import ARGUMENTS_FILE, PlotArguments
+from capray.plotting.export.plot_arguments import ARGUMENTS_FILE, PlotArguments
 
 pytestmark = pytest.mark.extended
 
@@ -29,9 +29,7 @@ pytestmark = pytest.mark.extended
 @pytest.fixture
 def directory(tmp_path, monkeypatch):
     """Return stored results of which only the script's own figure is exported."""
-    monkeypatch.setattr(
-        "capray.plotting.figures.for_print.build_print_figures", lambda *_: ({}, {})
-    )
+    monkeypatch.setattr("capray.plotting.export.for_print.build_print_figures", lambda *_: ({}, {}))
     return shutil.copytree(ROOT / "results/ci-textbook", tmp_path / "results")
 
 

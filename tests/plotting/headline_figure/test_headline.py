@@ -24,21 +24,21 @@ from capray.commands.terminal.nine_database_table import format_sweep_table
 from capray.common.theme import LIGHT
 from capray.errors import duration_us
 from capray.measures.definition import Anomaly
-from capray.plotting.data.plot_series import normalize_rows, pick_size_and_duration
-from capray.plotting.data.summary_by_database import (
+from capray.plotting.headline_figure.bars import draw_headline_bars
+from capray.plotting.headline_figure.by_duration import draw_duration_panels
+from capray.plotting.headline_figure.dots import WIDE, DotsDrawing, assign_dot_outcomes
+from capray.plotting.headline_figure.sentences import headline, spell_out_duration
+from capray.plotting.headline_figure.summary_by_database import (
     LOST,
     ONE,
     TWO,
     durations_by_size,
     summarize_partition,
 )
-from capray.plotting.data.summary_by_side import OutcomeShares
-from capray.plotting.figures.static.by_duration import draw_duration_panels
-from capray.plotting.figures.static.headline_bars import draw_headline_bars
-from capray.plotting.figures.static.headline_dots import WIDE, DotsDrawing, assign_dot_outcomes
-from capray.plotting.pages.first_screen import build_sweep_overview
+from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
 from capray.plotting.pages.sweep_page import summarize_default_and_sizes
-from capray.plotting.prose.headline import headline, spell_out_duration
+from capray.plotting.points.plot_series import normalize_rows, pick_size_and_duration
+from capray.plotting.points.summary_by_side import OutcomeShares
 from capray.policies.profiles import all_profiles
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.run import build_sweep_manifest

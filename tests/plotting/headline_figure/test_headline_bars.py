@@ -8,20 +8,20 @@ from xml.etree import ElementTree
 
 import pytest
 
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.data.summary_by_database import (
+from capray.plotting.headline_figure.bars import GAP, LOST_WIDTH, WIDE, draw_headline_bars
+from capray.plotting.headline_figure.cells import (
+    format_lost_writes,
+    format_stale_reads,
+    format_verdict,
+)
+from capray.plotting.headline_figure.summary_by_database import (
     LOST,
     ONE,
     TWO,
     PartitionSummary,
     summarize_partition,
 )
-from capray.plotting.figures.static.headline_bars import GAP, LOST_WIDTH, WIDE, draw_headline_bars
-from capray.plotting.prose.headline_cells import (
-    format_lost_writes,
-    format_stale_reads,
-    format_verdict,
-)
+from capray.plotting.points.plot_series import normalize_rows
 
 TRIAL = {
     "label": "mine",

@@ -10,11 +10,15 @@ from support.headline_rows import EAGER, MAGIC, SERVER, SLOW, S, cut_of, row
 
 import capray
 from capray.commands.terminal.nine_database_table import format_sweep_table
-from capray.plotting.data.declared_facts import count_log_leaders
-from capray.plotting.data.summary_by_database import TOO_FEW
+from capray.plotting.headline_figure.sentences import (
+    THEOREM,
+    describe_cluster_and_workload,
+    headline,
+)
+from capray.plotting.headline_figure.summary_by_database import TOO_FEW
+from capray.plotting.pages.report_sections.theory_section import render_theorem_verdict
 from capray.plotting.pages.sweep_page import summarize_default_partition
-from capray.plotting.pages.theory_section import render_theorem_verdict
-from capray.plotting.prose.headline import THEOREM, describe_cluster_and_workload, headline
+from capray.plotting.points.declared_facts import count_log_leaders
 
 RESULTS = Path(__file__).parents[3] / "results"
 

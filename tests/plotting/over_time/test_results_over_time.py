@@ -13,18 +13,18 @@ import pytest
 import capray
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.plotting import over_time_file
-from capray.plotting.data.time_curves import build_time_curves
+from capray.plotting.over_time.time_caption import describe_time_curves
+from capray.plotting.over_time.time_curves import build_time_curves
 from capray.plotting.pages.html import extract_embedded_data
-from capray.plotting.prose.time_caption import describe_time_curves
 from capray.record.stored_records import load_record
 from capray.simulation.trial import resolve_scenario
+from capray.sweep.running.trial_replay import replay
+from capray.sweep.running.window_counts import count_trial
 from capray.sweep.storage.rows import digest
-from capray.sweep.trial_replay import replay
 from capray.sweep.validity.row_comparison import compare_with_rerun
-from capray.sweep.window_counts import count_trial
 
 S = 1_000_000
-RESULTS = Path(__file__).parents[2] / "results"
+RESULTS = Path(__file__).parents[3] / "results"
 CASSANDRA = "Cassandra ONE RF=3 (AP)"
 BARS = "Requests on each side at one point"
 

@@ -17,17 +17,23 @@ from generators.chromium import CHROMIUM, Browser, open_browser
 
 from capray.errors import show_us
 from capray.measures.measure import WINDOW_COUNTS
-from capray.plotting.pages import sweep_page, trial_section
-from capray.plotting.pages import trial_table as report_table
+from capray.plotting.pages import sweep_page
 from capray.plotting.pages.comparison_page import write_comparison
 from capray.plotting.pages.html import extract_embedded_data, plotly_js
-from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
+from capray.plotting.pages.report_sections import trial_section
+from capray.plotting.pages.report_sections import trial_table as report_table
+from capray.plotting.pages.report_sections.labels_and_captions import (
+    CAPTIONS,
+    DEFINITIONS,
+    SUMMARY,
+    definition_of,
+)
 from capray.record.record import Record
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, coordinates, points
 from capray.sweep.run import build_sweep_manifest
-from capray.sweep.trial_replay import format_toml, replay_command
+from capray.sweep.running.trial_replay import format_toml, replay_command
 
 pytestmark = pytest.mark.extended
 
@@ -388,9 +394,9 @@ def test_a_very_large_sweep_is_tabulated_by_grid_point_with_unchanged_figures(
 
 
 def test_dropping_unplotted_columns_does_not_change_the_figures() -> None:
-    from capray.plotting.data.plot_series import normalize_rows, project_columns
     from capray.plotting.figures.interactive import sweep_figures as plots
-    from capray.plotting.pages.first_screen import build_sweep_overview
+    from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
+    from capray.plotting.points.plot_series import normalize_rows, project_columns
     from capray.sweep.results import Results
 
     results = Results(Path(__file__).parents[3] / "results" / "ci-partition-sweep")

@@ -3,12 +3,12 @@
 import pytest
 
 import capray
-from capray.commands.terminal.trial_text import label_rows
+from capray.commands.terminal.run_output.trial_text import label_rows
+from capray.explaining.trial.summary import summarize_trial
 from capray.measures.side_names import name_side_by_nodes
-from capray.plotting.data.partition_sides import locate_numbered_sides, name_measured_sides
-from capray.plotting.data.point_table import build_point_table
-from capray.plotting.figures.interactive.timeline import side_names_by_node
-from capray.plotting.prose.trial import summarize_trial
+from capray.plotting.points.partition_sides import locate_numbered_sides, name_measured_sides
+from capray.plotting.single_trial.timeline import side_names_by_node
+from capray.plotting.sweep_summary.point_table import build_point_table
 
 
 def row_with(*sides, **columns):

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from support.operations import operation
 
 from capray.errors import InputError
-from capray.plotting.figures.interactive.spacetime import spacetime
-from capray.plotting.figures.interactive.timeline import lane_order, side_names_by_node, timeline
+from capray.plotting.single_trial.spacetime import spacetime
+from capray.plotting.single_trial.timeline import lane_order, side_names_by_node, timeline
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

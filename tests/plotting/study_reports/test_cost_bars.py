@@ -3,7 +3,7 @@
 import re
 from xml.etree import ElementTree
 
-from capray.plotting.figures.static.cost_bars import PANELS, CostRow, draw_cost_bars
+from capray.plotting.study_reports.cost_bars import PANELS, CostRow, draw_cost_bars
 
 
 def trial(outage_s, lost=0, **fields):

@@ -10,9 +10,9 @@ import pytest
 from support.headline_rows import SLOW, S, summary_text
 
 import capray
-from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_changes
+from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
 from capray.errors import InputWarning, refusing_options
-from capray.plotting.pages.first_screen import build_sweep_overview
+from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
 from capray.plotting.pages.sweep_page import prepare_summary_rows
 from capray.sweep.grid import points
 from capray.sweep.run import build_sweep_manifest

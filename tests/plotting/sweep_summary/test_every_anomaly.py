@@ -26,13 +26,13 @@ from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, findings_of
 from capray.measures.measure import DEFINITIONS
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.pages.first_screen import build_sweep_overview
+from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
 from capray.plotting.pages.sweep_page import add_display_names
+from capray.plotting.points.plot_series import normalize_rows
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.scenario.toml_format import read_toml
-from capray.sweep.trial_replay import scenario_toml
+from capray.sweep.running.trial_replay import scenario_toml
 
 
 class Case(NamedTuple):

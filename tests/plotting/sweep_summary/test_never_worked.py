@@ -8,14 +8,14 @@ import pytest
 from support.headline_rows import SERVER, SLOW, cut_of, summary_text
 
 import capray
-from capray.commands.terminal.seeds_summary import SeededTrial, format_seeds_summary
-from capray.plotting.data.curves import build_curves
-from capray.plotting.data.plot_series import normalize_rows
-from capray.plotting.data.summary_by_database import NO_RESULT
+from capray.commands.terminal.run_output.seeds_summary import SeededTrial, format_seeds_summary
+from capray.explaining.trial.headline import describe_trial_outcome
+from capray.explaining.trial.summary import summarize_trial
+from capray.plotting.curves.panels import build_curves
+from capray.plotting.headline_figure.sentences import headline
+from capray.plotting.headline_figure.summary_by_database import NO_RESULT
 from capray.plotting.pages.sweep_page import summarize_default_and_sizes
-from capray.plotting.prose.headline import headline
-from capray.plotting.prose.trial import summarize_trial
-from capray.plotting.prose.trial_headline import describe_trial_outcome
+from capray.plotting.points.plot_series import normalize_rows
 from capray.replica import Replica
 from capray.scenario.scenario import Scenario
 

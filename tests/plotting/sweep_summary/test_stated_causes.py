@@ -8,9 +8,9 @@ import pytest
 from support.headline_rows import MAGIC, cut_of, summary_text
 
 import capray
-from capray.commands.terminal.story_outcome_text import describe_failure
-from capray.plotting.data.outcomes import has_distinct_outcomes
-from capray.plotting.prose.headline import headline
+from capray.commands.terminal.run_output.story_outcome_text import describe_failure
+from capray.plotting.headline_figure.sentences import headline
+from capray.plotting.points.outcomes import has_distinct_outcomes
 from capray.replica import Replica
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from capray import measure, simulate
-from capray.plotting.data.summary_by_database import list_linearizability_verdicts
+from capray.plotting.headline_figure.summary_by_database import list_linearizability_verdicts
 
 
 @pytest.mark.parametrize("final_reads", [True, False])

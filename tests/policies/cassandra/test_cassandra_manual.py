@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
+from capray.policies.cassandra.coordinator.paxos import Commit
 from capray.policies.cassandra.messages import ReadRepair, ReadRequest
-from capray.policies.cassandra.paxos import Commit
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica.testing import FakeLink

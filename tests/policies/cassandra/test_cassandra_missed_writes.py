@@ -6,7 +6,7 @@ import pytest
 from support.command_line import run_cli
 
 from capray import simulate
-from capray.plotting.fault_caveats import describe_lasting_effects
+from capray.explaining.trial.fault_caveats import describe_lasting_effects
 from capray.policies.cassandra.missed_writes import find_missed_writes, needs_repair
 from capray.scenario.scenario import from_dict
 

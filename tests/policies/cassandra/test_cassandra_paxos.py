@@ -9,7 +9,7 @@ import pytest
 from msgspec.structs import replace
 from support.cassandra_serial_cluster import S, cluster
 
-from capray.policies.cassandra.paxos import PROPOSE, Commit, Paxos, Prepare, Propose
+from capray.policies.cassandra.coordinator.paxos import PROPOSE, Commit, Paxos, Prepare, Propose
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica.random_streams import Stream

@@ -9,9 +9,16 @@ import pytest
 from support.cassandra_hint_node import MockHintNode
 from support.cassandra_serial_cluster import S, cluster
 
+from capray.policies.cassandra.coordinator.paxos import (
+    NONE,
+    NOTHING,
+    Ballot,
+    Promise,
+    Propose,
+    Register,
+)
+from capray.policies.cassandra.coordinator.reads import REPAIRS, PendingRead
 from capray.policies.cassandra.messages import ReadRepair
-from capray.policies.cassandra.paxos import NONE, NOTHING, Ballot, Promise, Propose, Register
-from capray.policies.cassandra.reads import REPAIRS, PendingRead
 from capray.policies.cassandra.repair import ValidationResponse
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.common.lww_cells import ABSENT

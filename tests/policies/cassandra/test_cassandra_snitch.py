@@ -9,9 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import convert
 
+from capray.policies.cassandra.coordinator.snitch import (
+    OFFSETS,
+    DynamicSnitch,
+    LatencyPercentile,
+    Reservoir,
+)
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
-from capray.policies.cassandra.snitch import OFFSETS, DynamicSnitch, LatencyPercentile, Reservoir
 from capray.replica.testing import FakeLink
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

@@ -12,10 +12,10 @@ import pytest
 
 from capray.measures.inputs.phases import is_ok
 from capray.policies.kafka.connections import Connections, backoff
-from capray.policies.kafka.elections import Rules, build_partition_change
+from capray.policies.kafka.kraft.elections import Rules, build_partition_change
+from capray.policies.kafka.kraft.metadata import NOBODY, Epochs, Partition
 from capray.policies.kafka.log import FENCED_PRODUCER, OUT_OF_ORDER, Batch, Log
 from capray.policies.kafka.messages import Answer, AskVersions
-from capray.policies.kafka.metadata import NOBODY, Epochs, Partition
 from capray.policies.kafka.replica import Kafka
 from capray.policies.kafka.settings import KafkaSettings
 from capray.record.record import Record

@@ -2,7 +2,7 @@
 
 import pytest
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
 from capray.errors import InputError
 from capray.measures.measure import measure
 from capray.policies.mongodb.messages import FIRST, NOT_PRIMARY, AskVote, Greeting

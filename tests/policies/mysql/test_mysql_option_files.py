@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capray.addons.configs.reader import read_config
+from capray.addons.configs.cluster_from_files import read_config
 
 SEMISYNC = """[mysqld]
 rpl_semi_sync_master_enabled = 1

@@ -14,7 +14,7 @@ from capray.ray_actors.cluster import call_results, client_link, cluster_identit
 from capray.ray_actors.cluster import connection_owner as ray_connection
 from capray.ray_actors.cluster.ray_cluster import start_ray
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.sweep.cluster_notes import report_cluster_use
+from capray.sweep.running.cluster_notes import report_cluster_use
 
 # The mock opens no connection to these addresses.
 HEAD = "192.0.2.1:6379"

@@ -71,9 +71,9 @@ def test_a_missing_package_of_the_users_code_is_named():
 def test_the_sent_sources_have_the_drivers_digest_and_spare_the_fields_of_a_job(monkeypatch):
     job = {"runtime_env": {"worker_process_setup_hook": "mine.hook"}}
     monkeypatch.setenv(JOB_CONFIG_VARIABLE, json.dumps(job))
-    monkeypatch.setattr("capray.ray_actors.user_files.sent_files.find_files_of_program", dict)
-    monkeypatch.setattr("capray.ray_actors.user_files.sent_files.FILES_READ_BY_TRIALS", {})
-    monkeypatch.setattr("capray.ray_actors.user_files.sent_files.FILES_MATCHED_BY_STRINGS", {})
+    monkeypatch.setattr("capray.user_files.sent_files.find_files_of_program", dict)
+    monkeypatch.setattr("capray.user_files.sent_files.FILES_READ_BY_TRIALS", {})
+    monkeypatch.setattr("capray.user_files.sent_files.FILES_MATCHED_BY_STRINGS", {})
     with worker_code.runtime_env_with_capray("auto") as runtime_env:
         assert list(runtime_env) == ["py_modules"]
         [sent] = runtime_env["py_modules"]

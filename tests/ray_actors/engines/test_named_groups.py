@@ -3,8 +3,8 @@
 import pytest
 
 from capray import Cluster, InputError, measure, simulate
-from capray.commands.terminal.trial_text import list_setup
-from capray.plotting.figures.interactive.timeline import build_timeline_dict, lane_order
+from capray.commands.terminal.run_output.trial_text import list_setup
+from capray.plotting.single_trial.timeline import build_timeline_dict, lane_order
 
 GROUPS = {"eu": [0, 1], "us": [2, 3], "asia": [4]}
 

@@ -93,7 +93,7 @@ class OverwrittenTrials:
         sweeps = import_module("capray.sweep.run")
         self._count_windows = sweeps.window_count_columns
         sweeps.window_count_columns = self.count_windows
-        import_module("capray.commands.support.live_page").WAIT_S = 3600
+        import_module("capray.commands.support.sweeps.live_page").WAIT_S = 3600
 
     def simulate(self, scenario: Any, seed: int = 0, *_: Any) -> Any:
         return self._call_once(repr((scenario, seed)), self._simulate, scenario, seed)

@@ -10,7 +10,7 @@ import traceback
 from pathlib import Path
 
 from capray.addons.real_servers.database import address_of
-from capray.addons.real_servers.namespaces import bring_up
+from capray.addons.real_servers.network.namespaces import bring_up
 from capray.addons.real_servers.sandbox import PRIVATE_DIRECTORY
 from support.running_servers import CLUSTERS
 

@@ -1,7 +1,7 @@
 """How often `capray compare` mistakes chance for a change, and whether it finds a real change.
 
 The long form measures the rates that the manual states. To see them, run
-`CAPRAY_FULL=1 pytest -n0 -s tests/sweep/test_compare_calibration.py`.
+`CAPRAY_FULL=1 pytest -n0 -s tests/sweep/comparison/test_compare_calibration.py`.
 
 The comparisons are drawn from 60 seeds of Redis and ZooKeeper at 16 points, four of which lose
 writes in only some trials. The rate for 3 paired seeds covers all default metrics, and the other

@@ -1,7 +1,7 @@
 """How often `capray compare --worse` fails on harmless changes, and whether it finds regressions.
 
 The manual states these rates. To see them, run
-`CAPRAY_FULL=1 pytest -n0 -s tests/sweep/test_compare_gate_rates.py`.
+`CAPRAY_FULL=1 pytest -n0 -s tests/sweep/comparison/test_compare_gate_rates.py`.
 """
 
 import os

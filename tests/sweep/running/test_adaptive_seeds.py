@@ -12,10 +12,10 @@ from capray.commands import cli
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.measures import measure
-from capray.sweep.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule, parse_stopping_rule
 from capray.sweep.stats import mean_interval
 
 MEASURE, WIDTH = "latency_p99_us", 240_000.0  # of a wide-area link it differs from seed to seed

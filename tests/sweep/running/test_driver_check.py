@@ -8,9 +8,9 @@ from capray import Grid, InputError, Sweep, Variant
 from capray.errors import TrialFailure
 from capray.policies import load
 from capray.ray_actors.jobs.trial_jobs import JobResult, Site, run_local
-from capray.sweep import driver_check
 from capray.sweep.grid import points
 from capray.sweep.run import Stage, make_row_builder
+from capray.sweep.running import driver_check
 
 CODE = """
 import os

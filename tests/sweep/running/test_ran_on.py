@@ -28,7 +28,7 @@ from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
-from capray.sweep.trial_locations import (
+from capray.sweep.running.trial_locations import (
     RAN_ON_FILE,
     describe_default_engine,
     describe_where_trials_ran,

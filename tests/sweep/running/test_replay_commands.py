@@ -15,7 +15,7 @@ from support.command_line import run_cli
 
 import capray
 from capray.replica import Replica, validation
-from capray.sweep.trial_replay import _quote, format_inline_toml, replay_command
+from capray.sweep.running.trial_replay import _quote, format_inline_toml, replay_command
 
 SCRIPT = """
 import capray

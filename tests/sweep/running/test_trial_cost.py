@@ -9,9 +9,9 @@ from support.command_line import run_cli
 import capray
 from capray.errors import InputError
 from capray.policies.abd.replica import Abd
-from capray.ray_actors.jobs import trial_cost
-from capray.ray_actors.jobs.trial_cost import estimate_cost, warn_about_large_trials
 from capray.scenario.scenario import from_dict
+from capray.sweep.running import trial_cost
+from capray.sweep.running.trial_cost import estimate_cost, warn_about_large_trials
 
 PARTITION = {"shape": "majority", "at": "10s", "for": "30s"}
 

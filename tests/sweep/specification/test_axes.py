@@ -7,7 +7,6 @@ from capray.errors import InputError, InputWarning
 from capray.policies.abd.replica import Abd
 from capray.scenario.links import link_preset
 from capray.simulation.trial import simulate
-from capray.sweep.axes import parse_grid_axis_options
 from capray.sweep.grid import (
     Grid,
     Sweep,
@@ -19,9 +18,10 @@ from capray.sweep.grid import (
     sweep_from_dict,
     variant_display_names,
 )
-from capray.sweep.model_corrections import has_corrected_link_axis
 from capray.sweep.run import build_sweep_manifest, run_sweep
-from capray.sweep.trial_replay import scenario_toml
+from capray.sweep.running.trial_replay import scenario_toml
+from capray.sweep.specification.axes import parse_grid_axis_options
+from capray.sweep.validity.model_corrections import has_corrected_link_axis
 
 ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")
 SWEEP = Sweep(

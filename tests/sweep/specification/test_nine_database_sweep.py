@@ -10,10 +10,15 @@ import pytest
 
 from capray import Results
 from capray.addons.builtin_studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
-from capray.plotting.data.declared_facts import is_nine_database_sweep
-from capray.sweep.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES, POINT_HASHES, hash_points
+from capray.plotting.points.declared_facts import is_nine_database_sweep
+from capray.sweep.specification.nine_database_sweep import (
+    NAMED_AFTER_PARTITION,
+    NAMES,
+    POINT_HASHES,
+    hash_points,
+)
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 FILE = """
 variants = [{ label = "etcd", name = "etcd", policy = "etcd" }]
 grids = [{ nodes = [3], durations = ["1s"] }]

@@ -8,11 +8,11 @@ from support.command_line import run_cli
 
 from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray.errors import InputWarning, refusing_options
-from capray.ray_actors.jobs import trial_cost
 from capray.sweep import run
-from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.size_limit import require_feasible_size
+from capray.sweep.running import trial_cost
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule
+from capray.sweep.specification.size_limit import require_feasible_size
 
 
 def sweep_of(nodes, duration="1s", policy="abd", **workload):

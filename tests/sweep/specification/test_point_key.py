@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 import capray
 from capray.errors import InputWarning
-from capray.plotting.data.point_table import group_trials_by_point
 from capray.plotting.pages.sweep_page import prepare_summary_rows
+from capray.plotting.sweep_summary.point_table import group_trials_by_point
 from capray.sweep import grid, run
-from capray.sweep.hidden_points import warn_about_hidden_points
+from capray.sweep.specification.hidden_points import warn_about_hidden_points
 
 ABD, CRDT = (capray.Variant(label=name, policy=name) for name in ("abd", "crdt"))
 GRIDS = [capray.Grid(nodes=[3], durations=[text]) for text in ("1s", "1000ms")]

@@ -19,7 +19,7 @@ ROWS = [
     {"key": "a", "lost_writes": 3, "seed": 0, "stale_share": None},
     {"key": "b", "lost_writes": 0, "mine": 0.5, "seed": 1},
 ]
-STORED = Results(Path(__file__).parents[2] / "results" / "ci-partition-sweep")
+STORED = Results(Path(__file__).parents[3] / "results" / "ci-partition-sweep")
 
 
 def store_and_load_seeds(directory, rows):

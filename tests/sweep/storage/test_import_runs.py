@@ -19,8 +19,8 @@ from capray.record.history_files import write_history
 from capray.record.record import Operation
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.import_runs import import_runs, remeasure_runs
 from capray.sweep.results import Results
+from capray.sweep.storage.import_runs import import_runs, remeasure_runs
 
 RUNS = """
 [[runs]]

@@ -11,10 +11,9 @@ from msgspec.structs import replace
 from capray._compat.manifests import as_of_today
 from capray._compat.variant_labels import with_coordinates
 from capray.commands.experiment import parse_request
-from capray.plotting.figures.interactive.style import apply_common_layout
+from capray.plotting.drawing.style import apply_common_layout
 from capray.plotting.pages.html import extract_embedded_data
 from capray.plotting.study_reports.page import split_off_title, write_study
-from capray.sweep.comparable_spec import without_display_fields
 from capray.sweep.grid import (
     Grid,
     Sweep,
@@ -23,12 +22,13 @@ from capray.sweep.grid import (
     sweep_from_manifest,
 )
 from capray.sweep.run import build_sweep_manifest
+from capray.sweep.specification.comparable_spec import without_display_fields
+from capray.sweep.specification.study_registry import STUDIES
 from capray.sweep.study_framework.measured_vs_published import (
     answer_from,
 )
 from capray.sweep.study_framework.page_content import Page
 from capray.sweep.study_framework.study import study_named
-from capray.sweep.study_registry import STUDIES
 
 
 def test_a_figures_title_moves_to_the_page_and_only_a_short_legend_goes_on_top() -> None:

@@ -6,8 +6,8 @@ from pathlib import Path
 from capray import Grid, Results, Sweep, Variant, compare_results, run_sweep
 from capray.commands.reproduce import reproduce_directory
 from capray.scenario.links import Link
-from capray.sweep import axes
-from capray.sweep.model_corrections import LINK_AXIS_CORRECTION
+from capray.sweep.specification import axes
+from capray.sweep.validity.model_corrections import LINK_AXIS_CORRECTION
 from capray.sweep.validity.pending_corrections import find_pending_corrections
 
 SWEEP = Sweep(

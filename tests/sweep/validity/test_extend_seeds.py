@@ -9,12 +9,15 @@ import pytest
 from capray.errors import InputError
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.adaptive_seeds import SeedStoppingRule
-from capray.sweep.extend_seeds import keep_stored_fixed_seed_count, reuse_trials_of_fewer_seeds
 from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
 from capray.sweep.results import Results
 from capray.sweep.run import build_sweep_manifest, run_sweep
-from capray.sweep.trial_replay import scenario_of_row, scenario_toml
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule
+from capray.sweep.running.trial_replay import scenario_of_row, scenario_toml
+from capray.sweep.validity.extend_seeds import (
+    keep_stored_fixed_seed_count,
+    reuse_trials_of_fewer_seeds,
+)
 
 OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}
 SWEEP = Sweep(

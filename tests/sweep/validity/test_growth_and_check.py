@@ -14,9 +14,9 @@ from support.command_line import run_cli
 import capray
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputWarning
-from capray.sweep.extend_seeds import reuse_trials_of_fewer_seeds
 from capray.sweep.grid import build_trial_scenario, points, sweep_from_dict, sweep_from_manifest
 from capray.sweep.run import build_sweep_manifest
+from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 pytestmark = pytest.mark.extended
 

@@ -7,7 +7,7 @@ import pytest
 from support.command_line import run_cli
 
 import capray
-from capray.sweep import driver_check
+from capray.sweep.running import driver_check
 from capray.sweep.validity.row_comparison import differs_in_last_digits
 
 METRIC = """

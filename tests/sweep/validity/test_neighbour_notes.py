@@ -6,8 +6,8 @@ import pytest
 
 import capray
 from capray.errors import InputWarning
-from capray.sweep.extend_seeds import reuse_trials_of_fewer_seeds
 from capray.sweep.run import build_sweep_manifest
+from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 
 def build_sweep(settings: dict, seeds: int) -> capray.Sweep:

@@ -9,15 +9,15 @@ from capray import plot_curves, save_figures
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.plotting.results_directory import store_custom_figures
-from capray.ray_actors.user_files.changed_files import changed_sources
-from capray.ray_actors.user_files.user_sources import code_digest
 from capray.scenario.toml_format import read_toml
-from capray.sweep import provenance
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.provenance import custom_policy_source_files
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.validity import provenance
+from capray.sweep.validity.provenance import custom_policy_source_files
 from capray.sweep.validity.verification import cheapest_trial_per_configuration
+from capray.user_files.changed_files import changed_sources
+from capray.user_files.user_sources import code_digest
 
 POLICY = """
 from capray.replica import Replica
@@ -226,7 +226,7 @@ def test_the_fresh_option_does_not_delete_the_users_files(measured):
 def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
     tmp_path, monkeypatch, folder, decides
 ):
-    monkeypatch.setattr(provenance, "__file__", str(tmp_path / "sweep/provenance.py"))
+    monkeypatch.setattr(provenance, "__file__", str(tmp_path / "sweep/validity/provenance.py"))
     (tmp_path / folder).mkdir(parents=True)
     digests = set()
     for text in ("retries = 1", "retries = 2"):
@@ -262,7 +262,7 @@ def test_fresh_deletes_every_export_but_none_of_the_users_files(tmp_path, monkey
         run_sweep(sweep, tmp_path, "local", fresh=True)
         return {it for it in tmp_path.rglob("*") if not it.is_dir() and it.name != ".lock"}
 
-    monkeypatch.setattr("capray.plotting.figures.files.write_pictures", write_empty_pictures)
+    monkeypatch.setattr("capray.plotting.export.files.write_pictures", write_empty_pictures)
     variants = [{"label": "register", "policy": "abd"}]
     grids = [{"nodes": [3, 5], "durations": ["1s", "2s"]}]
     spec = {"variants": variants, "grids": grids, "seeds": 1, "at": "1s", "after": "1s"}

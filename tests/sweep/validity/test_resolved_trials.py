@@ -9,7 +9,7 @@ from capray.commands.reproduce import check_stored_sweep
 from capray.errors import InputWarning
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.sweep.grid import sweep_from_dict
-from capray.sweep.hidden_points import warn_about_hidden_points
+from capray.sweep.specification.hidden_points import warn_about_hidden_points
 from capray.sweep.validity.matching import describe_changed_trials
 
 ETCD = {"label": "a", "policy": "etcd"}

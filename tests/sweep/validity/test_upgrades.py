@@ -22,9 +22,10 @@ from capray.errors import InputWarning
 from capray.measures import corrections
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.scenario.scenario import from_dict
-from capray.sweep import model_corrections, provenance, run
-from capray.sweep.adaptive_seeds import SeedStoppingRule
+from capray.sweep import run
 from capray.sweep.results import ResultsWriter
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule
+from capray.sweep.validity import model_corrections, provenance
 from capray.sweep.validity.corrections import Revisions, find_corrections, revisions_of
 from capray.sweep.validity.upgrade_sample import UpgradeSample
 

@@ -16,11 +16,11 @@ from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray.commands.reproduce import check_stored_sweep
 from capray.policies import load
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.ray_actors.user_files.private_inputs import script_options_as_inputs
-from capray.ray_actors.user_files.user_sources import digest_data_file
-from capray.sweep import model_corrections, provenance, run
-from capray.sweep.progress import ProgressLine
-from capray.sweep.validity import upgrade_sample
+from capray.sweep import run
+from capray.sweep.running.progress import ProgressLine
+from capray.sweep.validity import model_corrections, provenance, upgrade_sample
+from capray.user_files.private_inputs import script_options_as_inputs
+from capray.user_files.user_sources import digest_data_file
 
 METRIC = """
 import json

@@ -15,7 +15,7 @@ from capray.addons.builtin_studies.differential.predictions import has_intact_se
 from capray.addons.builtin_studies.differential.timeouts import WRONG_TIMEOUTS
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
-from capray.plotting.figures.static.predicted_vs_real import (
+from capray.plotting.study_reports.predicted_vs_real import (
     ScatterPanel,
     ScatterPoint,
     draw_predicted_vs_real,

@@ -23,7 +23,7 @@ from capray.record.record import Record
 from capray.record.stored_records import load_record
 from capray.scenario.scenario import Scenario
 from capray.sweep.results import Results
-from capray.sweep.trial_replay import scenario_of_row
+from capray.sweep.running.trial_replay import scenario_of_row
 
 SIDES = ("majority", "minority")
 COLUMNS = tuple(f"availability_during_{side}" for side in SIDES)

@@ -10,11 +10,11 @@ from textwrap import wrap
 import plotly.graph_objects as go
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.locks_metrics import METRICS
+from capray.addons.builtin_studies.distributed_locks.metrics import METRICS
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count, join_names
 from capray.errors import duration_us
-from capray.plotting.figures.interactive.style import INK, SHADE, apply_common_layout
+from capray.plotting.drawing.style import INK, SHADE, apply_common_layout
 from capray.plotting.study_reports.drawing import make_panels
 from capray.plotting.study_reports.trial_ranges import describe_trials, format_range, format_rounded
 from capray.replica import SECOND

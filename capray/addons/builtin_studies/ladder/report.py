@@ -27,12 +27,12 @@ from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.checkers.specs.builtin import model_named
 from capray.measures.checkers.verdict import AT_LEAST
 from capray.measures.readings import GROWTH_MARK
-from capray.plotting.figures.interactive.style import INK, LineStyle, apply_common_layout
+from capray.plotting.drawing.style import INK, LineStyle, apply_common_layout
 from capray.plotting.study_reports.drawing import make_scatter
 from capray.policies.display_names import spell_out_policy
+from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.measured_vs_published import group_by, render_html_table
-from capray.sweep.trial_replay import replay_command
 
 MOST_NAMED_FAULTS = 3  # The main finding only counts the faults if there are more.
 
@@ -475,7 +475,7 @@ def smallest_window(manifest: Manifest, row: Row) -> str:
     Return "" if the trial's updates merge, as a counter's do, or if the checker gives no evidence.
     If the trial cannot be replayed, render the error message instead.
     """
-    from capray.sweep.trial_replay import replay
+    from capray.sweep.running.trial_replay import replay
 
     try:
         record = replay(manifest, row)

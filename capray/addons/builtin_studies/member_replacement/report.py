@@ -10,7 +10,7 @@ from textwrap import wrap
 import plotly.graph_objects as go
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.members_outcomes import (
+from capray.addons.builtin_studies.member_replacement.outcomes import (
     ADD,
     GOES_ON,
     NEXT_LOSS,

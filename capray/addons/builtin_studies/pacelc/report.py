@@ -27,8 +27,8 @@ from capray.addons.builtin_studies.pacelc.trials import (
 from capray.common.plain_data import Row
 from capray.common.theme import LINES, format_count, join_names
 from capray.measures.readings import IN_SENTENCE, word
-from capray.plotting.figures.interactive.style import COLOURS as COLOUR_RING
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import COLOURS as COLOUR_RING
+from capray.plotting.drawing.style import (
     INK,
     MARKERS,
     LineStyle,

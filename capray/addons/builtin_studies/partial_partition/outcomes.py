@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.addons.builtin_studies.partial_partition_rules import (
+from capray.addons.builtin_studies.partial_partition.rules import (
     BOTH,
     CHECK_QUORUM,
     OMNI,

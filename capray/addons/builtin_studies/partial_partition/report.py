@@ -9,17 +9,17 @@ from typing import NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.addons.builtin_studies.partial_partition_outcomes import (
+from capray.addons.builtin_studies.partial_partition.outcomes import (
     CHANGES,
     OUTCOMES,
     SERVES,
     OutcomeCell,
     Shape,
 )
-from capray.addons.builtin_studies.partial_partition_rules import OMNI, PAPER, RULES
+from capray.addons.builtin_studies.partial_partition.rules import OMNI, PAPER, RULES
 from capray.common.theme import LIGHT, bracket_qualifier, format_count, join_names
 from capray.measures.readings import Kind, explain_bounds
-from capray.plotting.figures.interactive.style import INK
+from capray.plotting.drawing.style import INK
 from capray.plotting.study_reports.drawing import (
     ColouredCell,
     describe_trial_count,

@@ -30,8 +30,7 @@ from capray.addons.builtin_studies.pbs.study import (
 )
 from capray.common.atomic_write import clear_links
 from capray.errors import invalid_value
-from capray.plotting.data.plot_series import SymlogScale
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     FAINT,
     INK,
     SHADE,
@@ -40,6 +39,7 @@ from capray.plotting.figures.interactive.style import (
     assign_line_styles,
     legend_room,
 )
+from capray.plotting.points.plot_series import SymlogScale
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.plotting.study_reports.page import write_study
 from capray.sweep.results import Results

@@ -43,10 +43,9 @@ from capray.errors import duration_us, invalid_value, warn_input
 from capray.ray_actors.engines.engine import ENGINES
 from capray.ray_actors.engines.ray_session import RaySession
 from capray.scenario.scenario import Scenario
-from capray.sweep.cluster_notes import report_cluster_use
-from capray.sweep.provenance import build_provenance
 from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
 from capray.sweep.run import Progress
+from capray.sweep.running.cluster_notes import report_cluster_use
 from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,
@@ -55,6 +54,7 @@ from capray.sweep.study_framework.measured_vs_published import (
     group_by,
     intervals_overlap,
 )
+from capray.sweep.validity.provenance import build_provenance
 from capray.sweep.validity.verification import TrialRerunner
 
 KIND = "pbs"

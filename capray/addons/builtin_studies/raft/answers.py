@@ -12,8 +12,8 @@ from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.sweep.adaptive_seeds import SeedStoppingRule
 from capray.sweep.grid import Sweep
+from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,
     PUBLICATION,

@@ -9,7 +9,7 @@ from typing import Any
 
 import plotly.graph_objects as go
 
-from capray.addons.builtin_studies.raft_answers import (
+from capray.addons.builtin_studies.raft.answers import (
     LIMIT_US,
     PUBLISHED,
     QUANTILES,
@@ -20,7 +20,7 @@ from capray.addons.builtin_studies.raft_answers import (
     rows_with_label,
 )
 from capray.common.plain_data import Row
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     INK,
     LineStyle,
     apply_common_layout,

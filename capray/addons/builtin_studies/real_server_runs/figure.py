@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.common.theme import join_names
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     FAINT,
     INK,
     LineStyle,

@@ -15,14 +15,14 @@ from capray.addons.builtin_studies.real_comparison import (
     judge_measurement,
     summarize_trials,
 )
-from capray.addons.builtin_studies.real_servers_data import (
+from capray.addons.builtin_studies.real_server_runs.data import (
     MEASUREMENTS,
     Spread,
     index_measurements,
     repeat_measurement,
 )
-from capray.addons.builtin_studies.real_servers_figure import READING, figure, name_of
-from capray.addons.builtin_studies.real_servers_metrics import read_metric
+from capray.addons.builtin_studies.real_server_runs.figure import READING, figure, name_of
+from capray.addons.builtin_studies.real_server_runs.metrics import read_metric
 from capray.common.plain_data import Row
 from capray.measures.readings import combine
 from capray.plotting.study_reports.trial_ranges import Values, describe_trials, format_rounded

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.addons.builtin_studies.real_comparison import compare_measurement, is_measured_scenario
-from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
+from capray.addons.builtin_studies.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.plotting.study_reports.trial_ranges import Values, summarize_range

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 import plotly.graph_objects as go
 
 from capray.addons.builtin_studies.findings import describe_worst, worst_of
-from capray.addons.builtin_studies.redis_answers import (
+from capray.addons.builtin_studies.redis.answers import (
     as_real_comparison,
     build_split_brain_model,
     plain_name,
 )
 from capray.common.plain_data import Row
 from capray.errors import duration_us
-from capray.plotting.figures.interactive.style import LineStyle, apply_common_layout
+from capray.plotting.drawing.style import LineStyle, apply_common_layout
 from capray.plotting.study_reports.drawing import (
     describe_trial_count,
     make_scatter,

@@ -14,7 +14,7 @@ from capray.addons.builtin_studies.real_comparison import (
     recovery_with_idle_time,
     value_as_measured,
 )
-from capray.addons.builtin_studies.real_servers_data import LONGER_PARTITIONS, MEASUREMENTS
+from capray.addons.builtin_studies.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.inputs.phases import is_ok, kind_of

@@ -24,7 +24,7 @@ from capray.addons.configs.advice.placed_lines import (
     place_changes,
 )
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.reader import read_edited
+from capray.addons.configs.cluster_from_files import read_edited
 from capray.addons.configs.source import Source, source_of
 from capray.errors import InputError, InputWarning
 from capray.policies import load

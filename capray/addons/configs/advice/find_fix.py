@@ -17,7 +17,7 @@ from capray.addons.configs.advice.checked_lines import (
     describe_unsupported_settings,
 )
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_trials import (
+from capray.addons.configs.table_of_faults.fault_trials import (
     FaultRow,
     FaultRunner,
     Outcome,
@@ -25,8 +25,8 @@ from capray.addons.configs.fault_trials import (
     worst_of_family,
     worst_row,
 )
-from capray.addons.configs.usual_faults import UsualFault, site_faults, usual_faults
-from capray.addons.configs.worst_cases import is_sharded
+from capray.addons.configs.table_of_faults.usual_faults import UsualFault, site_faults, usual_faults
+from capray.addons.configs.table_of_faults.worst_cases import is_sharded
 from capray.errors import InputError, duration_us
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

@@ -14,9 +14,9 @@ from pathlib import Path
 import yaml
 
 from capray.addons.configs.entries import Place, printable
-from capray.addons.configs.parsing.compose import is_env_file
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_files import (
+from capray.addons.configs.file_formats.compose import is_env_file
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_files import (
     InvalidYaml,
     Tree,
     as_mapping,

@@ -1,3 +1,5 @@
-"""The steps of `reader.py` that follow parsing: selecting a product, comparing its servers,
-converting its keys, and accounting for the keys that no parser has read.
+"""Decide which of the parsed keys take effect on which servers.
+
+These steps of `cluster_from_files.py` select a product, compare its servers, convert its keys, and
+account for the keys that no parser has read.
 """

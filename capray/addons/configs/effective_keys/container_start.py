@@ -14,9 +14,9 @@ from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
 
 from capray.addons.configs.entries import Mount, Section
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.loader import MAX_FILES, Loader
 from capray.addons.configs.format import ConfigFormat
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.loader import MAX_FILES, Loader
 from capray.errors import InputError
 
 FIRST_START = PurePosixPath("/docker-entrypoint-initdb.d")

@@ -10,8 +10,8 @@ import re
 from typing import NamedTuple
 
 from capray.addons.configs.entries import Place, Section, placed
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.products import formats
 
 _STRING = re.compile(r"'[^']*'")

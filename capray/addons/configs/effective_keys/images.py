@@ -11,8 +11,8 @@ from collections.abc import Iterator, Sequence
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section, normalize
+from capray.addons.configs.file_formats.embedded import holds_flags
 from capray.addons.configs.format import Image
-from capray.addons.configs.parsing.embedded import holds_flags
 from capray.addons.configs.products import formats
 from capray.addons.configs.topology import drop_variable, file_name, mounted_files
 from capray.addons.configs.values import keys_by_name

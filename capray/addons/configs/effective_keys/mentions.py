@@ -24,11 +24,11 @@ from typing import NamedTuple
 from urllib.parse import unquote
 
 from capray.addons.configs.cluster import Draft
+from capray.addons.configs.effective_keys.conversion import unmodelled_key
 from capray.addons.configs.entries import Entry, Section, normalize
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.products import formats, product_by_keys
-from capray.addons.configs.reading.conversion import unmodelled_key
 from capray.addons.configs.values import (
     UnmodelledValue,
     UnreadableValue,

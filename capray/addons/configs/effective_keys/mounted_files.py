@@ -10,14 +10,18 @@ import re
 from collections.abc import Sequence
 
 from capray.addons.configs.cluster import Draft
+from capray.addons.configs.effective_keys.container_start import (
+    FIRST_START,
+    ContainerStart,
+    location,
+)
+from capray.addons.configs.effective_keys.conversion import unmodelled_key
+from capray.addons.configs.effective_keys.servers import meaning_of
 from capray.addons.configs.entries import Entry, Section, as_running, printable
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.variables import apply_environments
-from capray.addons.configs.parsing.volumes import CONFIG_MAPS
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.variables import apply_environments
+from capray.addons.configs.file_formats.volumes import CONFIG_MAPS
 from capray.addons.configs.products import formats
-from capray.addons.configs.reading.container_start import FIRST_START, ContainerStart, location
-from capray.addons.configs.reading.conversion import unmodelled_key
-from capray.addons.configs.reading.servers import meaning_of
 from capray.addons.configs.values import keys_by_name
 from capray.common.theme import join_names
 

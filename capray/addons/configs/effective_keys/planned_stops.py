@@ -10,7 +10,7 @@ import re
 from typing import Any
 
 from capray.addons.configs.cluster import Draft
-from capray.addons.configs.parsing.stop_keys import KILL_AT_ONCE, read_stop_signal
+from capray.addons.configs.file_formats.stop_keys import KILL_AT_ONCE, read_stop_signal
 from capray.addons.configs.values import format_exact_duration
 from capray.errors import UNITS_US
 

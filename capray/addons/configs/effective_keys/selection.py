@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 
+from capray.addons.configs.effective_keys.harmless_files import recognize_harmless_file
+from capray.addons.configs.effective_keys.mentions import find_mentions
 from capray.addons.configs.entries import Section, last_value, normalize
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.containers import is_tool
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.containers import is_tool
+from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.products import formats, product_by_keys, product_by_name
-from capray.addons.configs.reading.harmless_files import recognize_harmless_file
-from capray.addons.configs.reading.mentions import find_mentions
 from capray.addons.configs.values import find_keys, keys_by_name
 from capray.errors import InputError
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from capray.addons.configs.entries import Entry, Section
-from capray.addons.configs.parsing.stop_keys import read_pod_stop
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.stop_keys import read_pod_stop
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 
 _OTHER_CONFIGURATION = (
     *("existingConfigmap", "existingExtendedConfigmap", "existingConfiguration"),

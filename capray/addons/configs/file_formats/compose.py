@@ -15,13 +15,13 @@ from pathlib import Path
 from dotenv import dotenv_values
 
 from capray.addons.configs.entries import Entry, Place, Section, placed, printable
-from capray.addons.configs.parsing.containers import container_sections, is_configuration
-from capray.addons.configs.parsing.loader import MAX_DEPTH, Loader
-from capray.addons.configs.parsing.stop_keys import COMPOSE_GRACE, read_stop_keys
-from capray.addons.configs.parsing.texts import text_sections
-from capray.addons.configs.parsing.volumes import INLINE_CONFIGS, compose_mounts
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import (
+from capray.addons.configs.file_formats.containers import container_sections, is_configuration
+from capray.addons.configs.file_formats.loader import MAX_DEPTH, Loader
+from capray.addons.configs.file_formats.stop_keys import COMPOSE_GRACE, read_stop_keys
+from capray.addons.configs.file_formats.texts import text_sections
+from capray.addons.configs.file_formats.volumes import INLINE_CONFIGS, compose_mounts
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import (
     REPLACES,
     InvalidYaml,
     Tree,

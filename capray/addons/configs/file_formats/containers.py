@@ -19,12 +19,12 @@ from capray.addons.configs.entries import (
     apply_placeholder_defaults,
     placed,
 )
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.line_files import parse_lines
-from capray.addons.configs.parsing.texts import client_sections, code_sections
-from capray.addons.configs.parsing.variables import apply_shell_constants
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import scalars
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.line_files import parse_lines
+from capray.addons.configs.file_formats.texts import client_sections, code_sections
+from capray.addons.configs.file_formats.variables import apply_shell_constants
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import scalars
 from capray.addons.configs.products import (
     any_format,
     formats,

@@ -14,16 +14,16 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from capray.addons.configs.entries import Section, normalize
-from capray.addons.configs.format import Chart
-from capray.addons.configs.parsing.containers import is_tool
-from capray.addons.configs.parsing.stop_keys import read_other_stop_keys
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import (
+from capray.addons.configs.file_formats.containers import is_tool
+from capray.addons.configs.file_formats.stop_keys import read_other_stop_keys
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import (
     InvalidYaml,
     as_mapping,
     load_documents,
     scalars,
 )
+from capray.addons.configs.format import Chart
 from capray.addons.configs.products import formats, product_by_name, refused_by_name
 
 _USUAL_KEYS = {

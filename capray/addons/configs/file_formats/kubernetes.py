@@ -9,28 +9,28 @@ import re
 from dataclasses import replace
 
 from capray.addons.configs.entries import Entry, Section, is_secret_key, placed
-from capray.addons.configs.parsing.containers import (
+from capray.addons.configs.file_formats.containers import (
     UNSEEN_SETTINGS,
     container_sections,
     is_configuration,
     is_data_directory,
     is_tool,
 )
-from capray.addons.configs.parsing.helm import release_sections
-from capray.addons.configs.parsing.stop_keys import (
+from capray.addons.configs.file_formats.helm import release_sections
+from capray.addons.configs.file_formats.stop_keys import (
     read_other_stop_keys,
     read_pod_stop,
     read_stop_keys,
 )
-from capray.addons.configs.parsing.texts import (
+from capray.addons.configs.file_formats.texts import (
     client_sections,
     code_sections,
     text_sections,
     yaml_section,
 )
-from capray.addons.configs.parsing.volumes import CONFIG_MAPS, pod_mounts, used_keys
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import (
+from capray.addons.configs.file_formats.volumes import CONFIG_MAPS, pod_mounts, used_keys
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import (
     Tree,
     as_mapping,
     as_text,

@@ -20,8 +20,8 @@ from capray.addons.configs.entries import (
     blank_out_templates,
     unquote,
 )
-from capray.addons.configs.parsing.embedded import holds_flags, parse_flags
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.embedded import holds_flags, parse_flags
+from capray.addons.configs.file_formats.loader import Loader
 
 _PAIR = re.compile(
     r"(?:(?:export|ENV|(?i:ALTER SYSTEM SET|CONFIG SET))\s+|Environment=\"?)?"

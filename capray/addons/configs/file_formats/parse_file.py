@@ -10,20 +10,27 @@ import re
 from collections.abc import Mapping, Sequence
 
 from capray.addons.configs.entries import Place, Section
-from capray.addons.configs.parsing import compose, helm
-from capray.addons.configs.parsing.kubernetes import merge_resources, read_resources, unwrap_lists
-from capray.addons.configs.parsing.loader import MAX_FILES, Loader
-from capray.addons.configs.parsing.proxies import find_proxies, proxy_named
-from capray.addons.configs.parsing.texts import (
+from capray.addons.configs.file_formats import compose, helm
+from capray.addons.configs.file_formats.kubernetes import (
+    merge_resources,
+    read_resources,
+    unwrap_lists,
+)
+from capray.addons.configs.file_formats.loader import MAX_FILES, Loader
+from capray.addons.configs.file_formats.proxies import find_proxies, proxy_named
+from capray.addons.configs.file_formats.texts import (
     client_sections,
     code_sections,
     output_sections,
     text_sections,
     yaml_section,
 )
-from capray.addons.configs.parsing.variables import apply_template_variables, belongs_to_template
-from capray.addons.configs.parsing.yaml_cursor import RENDER, Cursor
-from capray.addons.configs.parsing.yaml_files import (
+from capray.addons.configs.file_formats.variables import (
+    apply_template_variables,
+    belongs_to_template,
+)
+from capray.addons.configs.file_formats.yaml_cursor import RENDER, Cursor
+from capray.addons.configs.file_formats.yaml_files import (
     InvalidYaml,
     as_mapping,
     load_documents,

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Sequence
 from functools import cache
 
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_files import Tree, as_mapping
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_files import Tree, as_mapping
 from capray.addons.configs.products import formats
 from capray.common.theme import join_names
 

@@ -6,8 +6,8 @@ import re
 from collections.abc import Sequence
 
 from capray.addons.configs.entries import Section
-from capray.addons.configs.parsing.containers import is_tool
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.containers import is_tool
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 
 POD_GRACE, COMPOSE_GRACE = "30s", "10s"  # the defaults of Kubernetes and of Docker Compose
 CHART_HOOK = ("the chart's preStop hook", "")

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from capray.addons.configs.entries import Entry, Place, Section, placed
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.line_files import parse_lines, without_templates
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.variables import apply_shell_constants
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.line_files import parse_lines, without_templates
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.variables import apply_shell_constants
 from capray.addons.configs.products import client_entries, formats, product_by_keys, product_of_file
 from capray.addons.configs.values import keys_by_name
 from capray.errors import InputError, quote

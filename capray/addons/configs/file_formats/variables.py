@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from capray.addons.configs.entries import Section
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_files import InvalidYaml, as_mapping, load_documents
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_files import InvalidYaml, as_mapping, load_documents
 
 _CONSTANT = re.compile(r"[\w.-]{1,60}")
 _ASSIGNMENT = re.compile(r"""(?m)^(?:export |readonly )?(\w+)=(["']?)([\w.-]{1,60})\2[ \t]*$""")

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 
 from capray.addons.configs.entries import Mount
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 
 CONFIG_MAPS = Path("ConfigMap")  # The roots of `Section.origin`.
 INLINE_CONFIGS = Path("configs")

@@ -17,10 +17,10 @@ from capray.addons.configs.entries import (
     is_secret_key,
     placed,
 )
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.parsing.embedded import holds_flags, parse_flags
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_files import (
+from capray.addons.configs.file_formats.comments import without_comments
+from capray.addons.configs.file_formats.embedded import holds_flags, parse_flags
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_files import (
     InvalidYaml,
     Tree,
     as_mapping,

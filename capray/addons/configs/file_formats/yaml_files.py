@@ -13,7 +13,7 @@ from typing import Any, TypeAlias
 import yaml
 
 from capray.addons.configs.entries import blank_out_templates
-from capray.addons.configs.parsing.loader import MAX_DEPTH, Loader
+from capray.addons.configs.file_formats.loader import MAX_DEPTH, Loader
 
 Tree: TypeAlias = "str | list[Tree] | dict[str, Tree]"
 _SAFE_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)

@@ -14,8 +14,9 @@ from capray.addons.configs.advice.checked_lines import CheckedLines
 from capray.addons.configs.advice.find_fix import IMPROVEMENT, Fix
 from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, why_cell_is_unconfirmed
-from capray.addons.configs.fault_trials import (
+from capray.addons.configs.file_formats.stop_keys import KILL_AT_ONCE
+from capray.addons.configs.table_of_faults.fault_table import FaultTable, why_cell_is_unconfirmed
+from capray.addons.configs.table_of_faults.fault_trials import (
     LEAST_OUTAGE_US,
     MEASURED_BY,
     OUTAGE,
@@ -24,22 +25,21 @@ from capray.addons.configs.fault_trials import (
     worst_of_family,
     worst_row,
 )
-from capray.addons.configs.parsing.stop_keys import KILL_AT_ONCE
-from capray.addons.configs.read_routing import describe_read_routing
-from capray.addons.configs.requirements import (
+from capray.addons.configs.table_of_faults.read_routing import describe_read_routing
+from capray.addons.configs.table_of_faults.requirements import (
     POWER_FAILURE,
     UNEXPIRED_TIMEOUT,
     describe_unsafe_keys,
 )
-from capray.addons.configs.table_doubts import (
+from capray.addons.configs.table_of_faults.table_doubts import (
     describe_loss_doubt_of_row,
     describe_loss_doubts,
     describe_unmarked_doubt,
     format_node_outage,
     is_confirmed,
 )
-from capray.addons.configs.table_doubts import warning as warning  # noqa: PLC0414
-from capray.addons.configs.usual_faults import leader_word
+from capray.addons.configs.table_of_faults.table_doubts import warning as warning  # noqa: PLC0414
+from capray.addons.configs.table_of_faults.usual_faults import leader_word
 from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_count, format_duration, join_names
 from capray.errors import duration_us

@@ -15,8 +15,8 @@ from capray.addons.choose.constraints import Constraint
 from capray.addons.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.addons.configs.advice.find_fix import Fix, find_fix, try_racks
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_length import why_fault_is_too_short
-from capray.addons.configs.fault_trials import (
+from capray.addons.configs.table_of_faults.fault_length import why_fault_is_too_short
+from capray.addons.configs.table_of_faults.fault_trials import (
     LEAST_OUTAGE_US,
     OUTAGE,
     REQUESTS_PER_SECOND,
@@ -26,7 +26,7 @@ from capray.addons.configs.fault_trials import (
     with_worst_lengths,
     worst_row,
 )
-from capray.addons.configs.requirements import (
+from capray.addons.configs.table_of_faults.requirements import (
     LONGER_FAULT,
     MANUAL_PROMOTION,
     POWER_FAILURE,
@@ -37,7 +37,7 @@ from capray.addons.configs.requirements import (
     why_requirements_cannot_pass,
     with_accept_option,
 )
-from capray.addons.configs.usual_faults import (
+from capray.addons.configs.table_of_faults.usual_faults import (
     LEADER_ALONE,
     leader_word,
     planned_faults,

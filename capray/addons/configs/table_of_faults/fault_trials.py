@@ -11,13 +11,13 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.addons.configs.advice import Settings
-from capray.addons.configs.fault_length import (
+from capray.addons.configs.table_of_faults.fault_length import (
     find_lasting_harms,
     find_partial_stalls,
     shows_service,
 )
-from capray.addons.configs.usual_faults import MINORITY, UsualFault
-from capray.addons.configs.worst_cases import EXAMINED_KEYS
+from capray.addons.configs.table_of_faults.usual_faults import MINORITY, UsualFault
+from capray.addons.configs.table_of_faults.worst_cases import EXAMINED_KEYS
 from capray.common.plain_data import Raw
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at, promotions

@@ -7,17 +7,17 @@ from html import escape
 from typing import TYPE_CHECKING
 
 from capray.addons.choose.page import render_snippet
-from capray.addons.configs import describe
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable
-from capray.addons.configs.fault_trials import FaultRow
-from capray.addons.configs.requirements import unmodelled_keys
+from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults.fault_table import FaultTable
+from capray.addons.configs.table_of_faults.fault_trials import FaultRow
+from capray.addons.configs.table_of_faults.requirements import unmodelled_keys
 from capray.addons.html_page import html_page
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import make_units_nonbreaking
 
 if TYPE_CHECKING:
-    from capray.addons.configs.real_faults import RealFaultTable
+    from capray.addons.configs.table_of_faults.real_faults import RealFaultTable
 
 STYLE = """
 table{border-collapse:collapse;margin:14px 0}.scroll{overflow-x:auto}

@@ -15,8 +15,8 @@ import msgspec
 
 from capray.addons.choose.constraints import Constraint
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, plan_fault_rows
-from capray.addons.configs.fault_trials import (
+from capray.addons.configs.table_of_faults.fault_table import FaultTable, plan_fault_rows
+from capray.addons.configs.table_of_faults.fault_trials import (
     LEAST_OUTAGE_US,
     MEASURED_BY,
     FaultRow,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, why_cell_is_unconfirmed
-from capray.addons.configs.fault_trials import OUTAGE, STALE, FaultRow
-from capray.addons.configs.requirements import (
+from capray.addons.configs.table_of_faults.fault_table import FaultTable, why_cell_is_unconfirmed
+from capray.addons.configs.table_of_faults.fault_trials import OUTAGE, STALE, FaultRow
+from capray.addons.configs.table_of_faults.requirements import (
     describe_unconfirmed_keys,
     describe_unread_stop_keys,
     describe_unsafe_keys,

@@ -9,7 +9,7 @@ import msgspec
 
 from capray.addons.configs.advice import LONGEST_DETECTION_US, advice_of
 from capray.addons.configs.cluster import as_deployed
-from capray.addons.configs.worst_cases import (
+from capray.addons.configs.table_of_faults.worst_cases import (
     FaultCase,
     is_sharded,
     minority_cases,

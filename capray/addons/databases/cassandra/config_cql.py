@@ -6,7 +6,7 @@ import re
 from dataclasses import dataclass, field
 
 from capray.addons.configs.entries import Entry
-from capray.addons.configs.parsing.comments import without_comments
+from capray.addons.configs.file_formats.comments import without_comments
 from capray.addons.databases.cassandra.config_tables import parse_tables
 
 KEYSPACE = re.compile(

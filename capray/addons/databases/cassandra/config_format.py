@@ -11,7 +11,12 @@ from typing import get_args
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.contradictions import report_different_names
+from capray.addons.configs.effective_keys.servers import list_servers
 from capray.addons.configs.entries import Entry, Section, defaults
+from capray.addons.configs.file_formats.bitnami import chart_section
+from capray.addons.configs.file_formats.stop_keys import CHART_HOOK, read_pod_stop
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import as_mapping
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
@@ -19,11 +24,6 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
-from capray.addons.configs.parsing.bitnami import chart_section
-from capray.addons.configs.parsing.stop_keys import CHART_HOOK, read_pod_stop
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import as_mapping
-from capray.addons.configs.reading.servers import list_servers
 from capray.addons.configs.topology import drop_entries
 from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.cassandra.config_cql import (

@@ -9,7 +9,7 @@ import re
 from collections.abc import Set as AbstractSet
 
 from capray.addons.configs.cluster import Draft
-from capray.addons.configs.reading.servers import list_servers
+from capray.addons.configs.effective_keys.servers import list_servers
 
 DISABLED = "hinted_handoff_disabled_datacenters"
 SIZE_LIMIT = "max_hints_size_per_host"

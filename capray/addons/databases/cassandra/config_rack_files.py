@@ -14,8 +14,8 @@ from typing import NamedTuple
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.contradictions import MEMBER_LIST
 from capray.addons.configs.entries import Entry, Section, last_value
-from capray.addons.configs.parsing.line_files import parse_lines, parse_properties
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.line_files import parse_lines, parse_properties
+from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.topology import container_entries, mounted_files
 
 GOSSIPING_SNITCH, FILE_SNITCH = "GossipingPropertyFileSnitch", "PropertyFileSnitch"

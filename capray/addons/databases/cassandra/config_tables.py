@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 
 from capray.addons.configs.cluster import Draft
+from capray.addons.configs.effective_keys.servers import meaning_of
 from capray.addons.configs.entries import Entry, normalize
-from capray.addons.configs.reading.servers import meaning_of
 from capray.addons.configs.topology import drop_entries
 from capray.addons.configs.values import keys_by_name
 

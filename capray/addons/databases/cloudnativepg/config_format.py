@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Section, defaults
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import as_mapping
 from capray.addons.configs.format import Chart, ConfigFormat
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import as_mapping
 from capray.addons.databases.postgres.config_format import (
     SERVER_AFFECTS_OUTAGES,
     SERVER_HARMLESS,

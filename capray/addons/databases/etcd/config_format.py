@@ -5,14 +5,14 @@ from __future__ import annotations
 from capray.addons.configs.cluster import OLD_VERSION, Draft
 from capray.addons.configs.contradictions import report_different_lists, report_unlisted_servers
 from capray.addons.configs.entries import Section
+from capray.addons.configs.file_formats.bitnami import GRACE, VARIABLES, chart_section
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
     Image,
     ReadPaths,
 )
-from capray.addons.configs.parsing.bitnami import GRACE, VARIABLES, chart_section
-from capray.addons.configs.parsing.yaml_cursor import Cursor
 from capray.addons.configs.topology import count_listed, count_servers, image_version
 from capray.addons.configs.values import keys_by_name
 

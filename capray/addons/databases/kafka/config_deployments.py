@@ -12,15 +12,15 @@ from __future__ import annotations
 import re
 
 from capray.addons.configs.entries import DEFAULT_OF, Entry, Section, last_value
-from capray.addons.configs.parsing.bitnami import (
+from capray.addons.configs.file_formats.bitnami import (
     GRACE,
     chart_section,
     read_role_block,
     report_no_effect,
 )
-from capray.addons.configs.parsing.line_files import parse_properties
-from capray.addons.configs.parsing.stop_keys import read_pod_stop
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.line_files import parse_properties
+from capray.addons.configs.file_formats.stop_keys import read_pod_stop
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 
 FACTOR = "default.replication.factor"
 RACK_IS_ZONE = "rack.is.zone"  # This entry says that the deployment sets broker.rack to the zone.

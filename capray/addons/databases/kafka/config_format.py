@@ -9,13 +9,13 @@ from itertools import compress
 from capray.addons.configs.cluster import ASSUMED_NODES, OLD_VERSION, Draft
 from capray.addons.configs.contradictions import report_unlisted_servers, report_unplaced_service
 from capray.addons.configs.entries import Entry, Section, last_value
+from capray.addons.configs.file_formats.line_files import parse_properties
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
     Image,
     ReadPaths,
 )
-from capray.addons.configs.parsing.line_files import parse_properties
 from capray.addons.configs.topology import (
     container_entries,
     count_listed,

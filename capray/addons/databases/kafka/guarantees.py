@@ -13,7 +13,7 @@ from capray.addons.guarantees.database_guarantees import (
     running_replicas,
 )
 from capray.addons.guarantees.documented import Claim
-from capray.policies.kafka.metadata import NOBODY, Partition
+from capray.policies.kafka.kraft.metadata import NOBODY, Partition
 from capray.policies.kafka.replica import Kafka
 from capray.policies.kafka.settings import KafkaSettings
 from capray.simulation.trial import Trial

@@ -12,9 +12,9 @@ from typing import Any
 
 from capray.policies.common import log_invariants as log
 from capray.policies.common import storage_invariants as storage
+from capray.policies.kafka.kraft.metadata import NOBODY, Partition
+from capray.policies.kafka.kraft.quorum import LEADER
 from capray.policies.kafka.log import Batch
-from capray.policies.kafka.metadata import NOBODY, Partition
-from capray.policies.kafka.quorum import LEADER
 from capray.policies.kafka.replica import Kafka
 
 METADATA = "the metadata log"

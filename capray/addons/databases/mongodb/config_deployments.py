@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 
 from capray.addons.configs.entries import Entry, Section, defaults
-from capray.addons.configs.parsing.bitnami import FLAGS, GRACE, VARIABLES, chart_section
-from capray.addons.configs.parsing.stop_keys import read_pod_stop
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.bitnami import FLAGS, GRACE, VARIABLES, chart_section
+from capray.addons.configs.file_formats.stop_keys import read_pod_stop
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 
 BITNAMI_FIRST_PRIORITY = "5"  # The image gives every other member 1 (libmongodb.sh).
 

@@ -6,6 +6,7 @@ import re
 
 from capray.addons.configs.cluster import OLD_VERSION, Draft
 from capray.addons.configs.contradictions import report_different_names, report_unlisted_servers
+from capray.addons.configs.effective_keys.servers import list_servers
 from capray.addons.configs.entries import DEFAULT_OF, Entry, Section, as_running, normalize
 from capray.addons.configs.format import (
     Chart,
@@ -14,7 +15,6 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
-from capray.addons.configs.reading.servers import list_servers
 from capray.addons.configs.topology import (
     count_listed,
     drop_entries,

@@ -10,15 +10,15 @@ The defaults come from these sources:
 from __future__ import annotations
 
 from capray.addons.configs.entries import Entry, Place, Section, defaults
-from capray.addons.configs.parsing.bitnami import (
+from capray.addons.configs.file_formats.bitnami import (
     FLAGS,
     GRACE,
     VARIABLES,
     chart_section,
     read_role_block,
 )
-from capray.addons.configs.parsing.stop_keys import OPERATOR_HOOK, read_pod_stop
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.stop_keys import OPERATOR_HOOK, read_pod_stop
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.databases.mysql.config_syntax import parse_options
 
 _GROUP = {

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.contradictions import report_different_names
+from capray.addons.configs.effective_keys.servers import Server, list_servers
 from capray.addons.configs.entries import last_entry
-from capray.addons.configs.reading.servers import Server, list_servers
 from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.mysql.config_semisync import (
     SOURCE_SWITCH,

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from capray.addons.configs.cluster import LATER_FAILOVER, Draft
+from capray.addons.configs.effective_keys.servers import Server, list_servers, meaning_of
 from capray.addons.configs.entries import Section, last_entry, last_value, normalize
-from capray.addons.configs.reading.servers import Server, list_servers, meaning_of
 from capray.addons.configs.topology import drop_entries, image_version
 from capray.addons.configs.values import keys_by_name, parse_boolean
 from capray.errors import InputError, duration_us

@@ -12,9 +12,9 @@ from pathlib import Path
 import msgspec
 
 from capray.addons.configs.entries import Entry, Section, printable, unquote
-from capray.addons.configs.parsing.line_files import without_templates
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.tables import output_section, parse_bare_rows, parse_table
+from capray.addons.configs.file_formats.line_files import without_templates
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.tables import output_section, parse_bare_rows, parse_table
 from capray.policies.common.render_config_files import ConfigKey
 
 _SERVER_GROUP = re.compile(r"|mysqld|server|mysqld-\d+\.\d+|galera|mariadbd?(?:-[\d.]+)?")

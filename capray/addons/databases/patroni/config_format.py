@@ -10,9 +10,9 @@ from pathlib import Path
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section, as_running, normalize
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.format import ConfigFormat, Image
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.yaml_cursor import Cursor
 from capray.addons.configs.topology import drop_entries
 from capray.addons.configs.values import keys_by_name
 from capray.addons.databases.cloudnativepg.config_format import CHART as CLOUDNATIVEPG_CHART

@@ -13,8 +13,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from capray.addons.configs.entries import Entry, Section, defaults
-from capray.addons.configs.parsing.stop_keys import POD_GRACE
-from capray.addons.configs.parsing.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.stop_keys import POD_GRACE
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.databases.cloudnativepg import config_format as cloudnativepg
 
 SPILO = {"maximum_lag_on_failover": 33_554_432, "use_pg_rewind": "true"}

@@ -13,6 +13,9 @@ from capray.addons.configs.contradictions import (
     report_unlisted_servers,
 )
 from capray.addons.configs.entries import Entry, Section, defaults, fold_case_and_dashes, last_value
+from capray.addons.configs.file_formats.bitnami import chart_section
+from capray.addons.configs.file_formats.stop_keys import CHART_HOOK
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
@@ -20,9 +23,6 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
-from capray.addons.configs.parsing.bitnami import chart_section
-from capray.addons.configs.parsing.stop_keys import CHART_HOOK
-from capray.addons.configs.parsing.yaml_cursor import Cursor
 from capray.addons.configs.topology import (
     container_entries,
     count_listed,

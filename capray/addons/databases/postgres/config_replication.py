@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 
 from capray.addons.configs.cluster import Draft
-from capray.addons.configs.reading.servers import Server, list_servers
+from capray.addons.configs.effective_keys.servers import Server, list_servers
 
 _NAMES = "synchronous_standby_names"
 _APPLICATION = re.compile(r"""\bapplication_name ?= ?[\\'"]*([^\s&\\'"]*)""")

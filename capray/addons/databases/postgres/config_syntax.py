@@ -9,9 +9,9 @@ import re
 from pathlib import Path
 
 from capray.addons.configs.entries import UNRESOLVED, Entry, Section, printable
-from capray.addons.configs.parsing.line_files import without_templates
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.tables import output_section, parse_bare_rows, parse_table
+from capray.addons.configs.file_formats.line_files import without_templates
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.tables import output_section, parse_bare_rows, parse_table
 from capray.addons.configs.values import UnmodelledValue, UnreadableValue
 from capray.errors import UNITS_US
 from capray.policies.common.render_config_files import ConfigKey

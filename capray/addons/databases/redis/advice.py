@@ -8,7 +8,7 @@ from typing import ClassVar
 from capray.addons.configs.advice import Advice, Change, Settings
 from capray.addons.configs.advice.placed_lines import key_value_pairs
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.usual_faults import MAX_LENGTH_US
+from capray.addons.configs.table_of_faults.usual_faults import MAX_LENGTH_US
 from capray.policies.redis.settings import RedisSettings
 
 ON_SERVERS = "redis-cli on every server, followed by CONFIG REWRITE"

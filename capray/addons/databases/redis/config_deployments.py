@@ -12,16 +12,16 @@ from __future__ import annotations
 import re
 
 from capray.addons.configs.entries import Section, defaults
-from capray.addons.configs.parsing.bitnami import FLAGS, GRACE, chart_section
-from capray.addons.configs.parsing.stop_keys import (
+from capray.addons.configs.file_formats.bitnami import FLAGS, GRACE, chart_section
+from capray.addons.configs.file_formats.stop_keys import (
     CHART_HOOK,
     OPERATOR_HOOK,
     POD_GRACE,
     read_nonzero_pod_stop,
     read_pod_stop,
 )
-from capray.addons.configs.parsing.yaml_cursor import Cursor
-from capray.addons.configs.parsing.yaml_files import as_text
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
+from capray.addons.configs.file_formats.yaml_files import as_text
 from capray.addons.databases.redis.config_syntax import parse_directives
 
 _DOWN_AFTER, _TIMEOUT, _SYNCS = "down-after-milliseconds", "failover-timeout", "parallel-syncs"

@@ -12,6 +12,7 @@ from capray.addons.configs.contradictions import (
     report_tools_beside_one_server,
     report_unlisted_servers,
 )
+from capray.addons.configs.effective_keys.servers import Server, list_servers
 from capray.addons.configs.entries import Entry, Section, last_value
 from capray.addons.configs.format import (
     Chart,
@@ -20,7 +21,6 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
-from capray.addons.configs.reading.servers import Server, list_servers
 from capray.addons.configs.topology import (
     drop_entries,
     mounted_files,

@@ -9,8 +9,8 @@ import re
 from pathlib import Path
 
 from capray.addons.configs.entries import Entry, Section, printable, unquote
-from capray.addons.configs.parsing.line_files import without_templates
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.line_files import without_templates
+from capray.addons.configs.file_formats.loader import Loader
 
 _VALUE = r"([^\s\"'\\;]+)"
 _SENTINEL = re.compile(

@@ -17,6 +17,20 @@ from capray.addons.configs.contradictions import (
     report_unlisted_servers,
 )
 from capray.addons.configs.entries import Entry, Section, defaults, last_value, normalize
+from capray.addons.configs.file_formats.bitnami import (
+    GRACE,
+    VARIABLES,
+    chart_section,
+    report_no_effect,
+)
+from capray.addons.configs.file_formats.line_files import parse_properties
+from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.file_formats.stop_keys import (
+    OPERATOR_HOOK,
+    POD_GRACE,
+    read_nonzero_pod_stop,
+)
+from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
@@ -24,11 +38,6 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
-from capray.addons.configs.parsing.bitnami import GRACE, VARIABLES, chart_section, report_no_effect
-from capray.addons.configs.parsing.line_files import parse_properties
-from capray.addons.configs.parsing.loader import Loader
-from capray.addons.configs.parsing.stop_keys import OPERATOR_HOOK, POD_GRACE, read_nonzero_pod_stop
-from capray.addons.configs.parsing.yaml_cursor import Cursor
 from capray.addons.configs.topology import count_servers
 from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.zookeeper.config_jvm import keep_flags_of_server, variables_of

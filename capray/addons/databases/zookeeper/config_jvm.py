@@ -6,7 +6,7 @@ import re
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section
-from capray.addons.configs.parsing.embedded import holds_flags, parse_flags
+from capray.addons.configs.file_formats.embedded import holds_flags, parse_flags
 
 # Each variable with the program that reads it. A flag in a later variable overrides an earlier one.
 JVM_VARIABLES = {

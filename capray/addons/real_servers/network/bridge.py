@@ -15,13 +15,13 @@ from contextlib import suppress
 from functools import partial
 
 from capray.addons.real_servers.database import address_of
-from capray.addons.real_servers.namespaces import (
+from capray.addons.real_servers.network.namespaces import (
     DEVICE,
     bring_up,
     call_in_network_of,
     enter_new_network,
 )
-from capray.addons.real_servers.nftables import Nftables
+from capray.addons.real_servers.network.nftables import Nftables
 from capray.scenario.partition_shapes import Pairs
 
 IP, NFT = ("ip", "-batch", "-"), ("nft", "--file", "-")

@@ -21,7 +21,7 @@ from typing import TypeVar
 
 from capray.addons.real_servers import unix
 from capray.addons.real_servers.database import address_of
-from capray.addons.real_servers.namespaces import DEVICE, bring_up, call_in_network_of
+from capray.addons.real_servers.network.namespaces import DEVICE, bring_up, call_in_network_of
 from capray.addons.real_servers.requirements import TUN_DEVICE
 from capray.replica.random_streams import Stream
 from capray.scenario.latency.distributions import inverse_cdf_table

@@ -21,11 +21,16 @@ import msgspec
 
 from capray.commands.reproduce import check_stored_sweep
 from capray.commands.support.options import ALL_HELP, command_line, group_sweep_options
-from capray.commands.support.script_axes import AXES, TRIAL_OPTIONS, changes_of, destination_of
-from capray.commands.support.sweep_changes import flag_of
-from capray.commands.support.sweep_directory import SweepRequest, place_sweep
-from capray.commands.support.sweep_hints import suggest_sweep_option
-from capray.commands.support.sweep_options import engine_config_from_options
+from capray.commands.support.scripts.script_axes import (
+    AXES,
+    TRIAL_OPTIONS,
+    changes_of,
+    destination_of,
+)
+from capray.commands.support.sweeps.sweep_changes import flag_of
+from capray.commands.support.sweeps.sweep_directory import SweepRequest, place_sweep
+from capray.commands.support.sweeps.sweep_hints import suggest_sweep_option
+from capray.commands.support.sweeps.sweep_options import engine_config_from_options
 from capray.commands.sweep_command import CHECK_HELP
 from capray.commands.sweep_command import sweep as sweep_command
 from capray.commands.sweep_progress_and_report import (
@@ -39,9 +44,9 @@ from capray.commands.terminal.exit_status import run_to_end
 from capray.common.theme import join_names
 from capray.errors import InputError, refused_because, refusing_options, unknown_name, warn_input
 from capray.ray_actors.engines.engine import ENGINES, REAL, EngineConfig
-from capray.ray_actors.user_files.private_inputs import script_options_as_inputs
 from capray.sweep.grid import Sweep, apply_seed_stopping_options
 from capray.sweep.results import LazyRows
+from capray.user_files.private_inputs import script_options_as_inputs
 
 SCALES = ("ci", "default", "full")
 CHOICES = {"engine": ENGINES, "scale": SCALES}

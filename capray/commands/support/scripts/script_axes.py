@@ -18,15 +18,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.commands.support.options import drop_unset_options
-from capray.commands.support.sweep_axes import parse_durations, parse_sizes, split_at_commas
-from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_changes
-from capray.commands.support.sweep_settings import replaces_own_setting
+from capray.commands.support.sweeps.sweep_axes import parse_durations, parse_sizes, split_at_commas
+from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
+from capray.commands.support.sweeps.sweep_settings import replaces_own_setting
 from capray.errors import InputError, refused_because, warn_input
 from capray.experiments import PLACES
 from capray.replica.user_modules import MAIN
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Sweep, Variant, build_trial_scenario, points
-from capray.sweep.selection import matching_variants, select_configurations, sizes_of
+from capray.sweep.specification.selection import matching_variants, select_configurations, sizes_of
 
 AXES = ("policy", "durations", "nodes")
 TRIAL_OPTIONS = (*AXES, *SweepChanges._fields)

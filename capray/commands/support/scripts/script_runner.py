@@ -14,7 +14,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from capray.commands.support.experiment_script_cli import (
+from capray.commands.support.scripts.experiment_script_cli import (
     SEED_OPTIONS,
     add_result_options,
     declare_options,
@@ -23,7 +23,7 @@ from capray.commands.support.experiment_script_cli import (
     run,
     run_script,
 )
-from capray.commands.support.script_axes import (
+from capray.commands.support.scripts.script_axes import (
     FIXED_BY_ANSWER,
     FIXED_BY_REPORT,
     TRIAL_OPTIONS,
@@ -46,14 +46,14 @@ from capray.plotting.results_directory import draw_study, store_custom_figures
 from capray.plotting.study_reports.page import write_main_figure
 from capray.sweep.grid import Omitted, Sweep
 from capray.sweep.results import Results
-from capray.sweep.study_framework.scripts import name_of_study
-from capray.sweep.study_framework.study import Study, read_study_results
-from capray.sweep.study_registry import (
+from capray.sweep.running.trial_locations import summarize_where_trials_ran
+from capray.sweep.specification.study_registry import (
     IS_IMPORTING_STUDY,
     convert_study_errors_to_input_errors,
     import_study_module,
 )
-from capray.sweep.trial_locations import summarize_where_trials_ran
+from capray.sweep.study_framework.scripts import name_of_study
+from capray.sweep.study_framework.study import Study, read_study_results
 
 
 def run_sweep_script(

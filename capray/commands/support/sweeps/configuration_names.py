@@ -17,10 +17,15 @@ from msgspec.structs import replace
 from capray.policies import load
 from capray.policies.profiles import registered_profile
 from capray.scenario.parse_settings import field_name, fields_of, settings_of
-from capray.sweep.axes import SETTINGS, find_field_varied_by_axis, partition_fields, varies_minority
 from capray.sweep.grid import Point, Sweep, Variant, build_scenario_dict, points
-from capray.sweep.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES
-from capray.sweep.selection import cap_class_of, without_cap_class
+from capray.sweep.specification.axes import (
+    SETTINGS,
+    find_field_varied_by_axis,
+    partition_fields,
+    varies_minority,
+)
+from capray.sweep.specification.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES
+from capray.sweep.specification.selection import cap_class_of, without_cap_class
 
 Settings = Mapping[str, Any]
 # A name is built for this impossible cluster size, which then becomes the placeholder `{nodes}`.

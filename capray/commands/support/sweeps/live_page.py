@@ -51,7 +51,7 @@ class LivePage:
             sys.executable,
             "-P",  # The working directory may hold another person's results.
             "-m",
-            "capray.commands.support.live_page_process",
+            "capray.commands.support.sweeps.live_page_process",
             str(self.directory),
         ]
         with self.lock:

@@ -31,17 +31,17 @@ from pathlib import Path
 from select import select
 from typing import Any
 
-from capray.commands.support.live_page import PAGE, PARENT_VARIABLE, show_page
+from capray.commands.support.sweeps.live_page import PAGE, PARENT_VARIABLE, show_page
 from capray.common.atomic_write import (
     clear_links,
 )
 from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
-from capray.plotting.data.summary_by_database import default_size_and_duration
+from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
 from capray.plotting.pages.html import Status
 from capray.plotting.pages.live_status import mark_page_as_stopped, status_words
+from capray.plotting.pages.report_sections.trial_section import trial_section
 from capray.plotting.pages.sweep_page import write_early_report
-from capray.plotting.pages.trial_section import trial_section
 from capray.plotting.results_directory import (
     distance_from_featured,
     keep_lesson,

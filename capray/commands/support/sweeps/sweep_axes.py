@@ -23,7 +23,7 @@ from capray.scenario.validation import MAX_NODES
 from capray.scenario.workload import RATE_FIELDS, override_workload
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Grid, Sweep, Variant, points
-from capray.sweep.selection import CAP_CLASSES, select_configurations
+from capray.sweep.specification.selection import CAP_CLASSES, select_configurations
 
 NODES = 5
 SEEDS = 3

@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from capray.commands.support.sweep_axes import with_workload, with_zones
-from capray.commands.support.sweep_settings import apply_set_options, parse_grid_options
+from capray.commands.support.sweeps.sweep_axes import with_workload, with_zones
+from capray.commands.support.sweeps.sweep_settings import apply_set_options, parse_grid_options
 from capray.errors import duration_us, invalid_value, refused_because
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.partition_shapes import named_shape
-from capray.sweep.axes import PARTITION, find_field_varied_by_axis
 from capray.sweep.grid import Sweep, add_metrics_and_axes_to_sweep
-from capray.sweep.size_limit import note_many_points
+from capray.sweep.specification.axes import PARTITION, find_field_varied_by_axis
+from capray.sweep.specification.size_limit import note_many_points
 
 
 class SweepChanges(NamedTuple):

@@ -26,18 +26,17 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from capray.commands.support.sweep_changes import add_topology_axis, has_only_topology
-from capray.commands.support.sweep_options import resolve_name_and_directory
+from capray.commands.support.sweeps.sweep_changes import add_topology_axis, has_only_topology
+from capray.commands.support.sweeps.sweep_options import resolve_name_and_directory
 from capray.errors import InputError, InputWarning, print_note
 from capray.ray_actors.engines.engine import REAL
 from capray.record.stored_records import is_real, is_simulated
-from capray.sweep.comparable_spec import DISPLAY_FIELDS
-from capray.sweep.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, points, sweep_from_manifest
-from capray.sweep.provenance import HAS_UNKNOWN_INPUTS, MODELS_REVISION
 from capray.sweep.run import build_sweep_manifest
-from capray.sweep.size_limit import count_trials, note_many_points
+from capray.sweep.specification.comparable_spec import DISPLAY_FIELDS
+from capray.sweep.specification.size_limit import count_trials, note_many_points
 from capray.sweep.storage.manifest import Manifest, read_manifest
+from capray.sweep.validity.extend_seeds import keep_stored_fixed_seed_count
 from capray.sweep.validity.matching import (
     describe_changed_trials,
     fields_of_all_points,
@@ -45,6 +44,7 @@ from capray.sweep.validity.matching import (
     most_seeds_of,
     place_of_point,
 )
+from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS, MODELS_REVISION
 
 RESULTS = Path("results")
 HASH = "(-[0-9a-f]{8})?"

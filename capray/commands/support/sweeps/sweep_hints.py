@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from capray.commands.terminal.likely_commands import setting_named_by
 from capray.policies import POLICIES
-from capray.sweep.axes import NON_AXIS_FIELDS, find_field_varied_by_axis
+from capray.sweep.specification.axes import NON_AXIS_FIELDS, find_field_varied_by_axis
 
 READ_SHARE = "--grid read_share=0.1,0.9 for the fraction of reads"
 # The names that users guess, and what to type instead.

@@ -13,20 +13,20 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.commands.support.configuration_names import rename_changed_configurations
-from capray.commands.support.sweep_hints import suggest_sweep_option
+from capray.commands.support.sweeps.configuration_names import rename_changed_configurations
+from capray.commands.support.sweeps.sweep_hints import suggest_sweep_option
 from capray.common.theme import join_names
 from capray.errors import InputError, invalid_value, refused_because, warn_input
 from capray.policies import load
 from capray.scenario.parse_settings import field_name, fields_of, settings_of, unknown_setting
-from capray.sweep.axes import (
+from capray.sweep.grid import Sweep, Variant
+from capray.sweep.specification.axes import (
     PARTITION,
     SETTINGS,
     find_field_varied_by_axis,
     parse_grid_axis_options,
 )
-from capray.sweep.grid import Sweep, Variant
-from capray.sweep.selection import without_cap_class
+from capray.sweep.specification.selection import without_cap_class
 
 
 def parse_grid_options(sweep: Sweep, texts: Sequence[str]) -> dict[str, tuple[Any, ...]]:
@@ -124,7 +124,7 @@ def replaces_own_setting(sweep: Sweep, pair: str) -> bool:
 def _settings_for(policy: str, pairs: Sequence[str]) -> dict[str, Any]:
     """Return the settings among `KEY=VALUE` pairs that a policy has, in capray's terms."""
     from capray.addons.configs.set_options import translate_set_options
-    from capray.commands.support.trial_options import parse_settings
+    from capray.commands.support.trials.trial_options import parse_settings
 
     struct = load(policy).Settings
     settings = parse_settings(translate_set_options(policy, pairs))

@@ -16,10 +16,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from capray.addons.choose.constraints import Constraint
-from capray.addons.configs.fault_trials import LEAST_RATE_PER_KEY
-from capray.addons.configs.worst_cases import count_needed_keys
+from capray.addons.configs.table_of_faults.fault_trials import LEAST_RATE_PER_KEY
+from capray.addons.configs.table_of_faults.worst_cases import count_needed_keys
 from capray.errors import InputWarning
-from capray.plotting.placements import placements_of
+from capray.explaining.trial.placements import placements_of
 from capray.record.record import Record
 from capray.replica.profile import Placement
 from capray.scenario.scenario import Scenario

@@ -9,11 +9,15 @@ from pathlib import Path
 from typing import Any
 
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.reader import read_cluster, require_readable
-from capray.addons.configs.requirements import describe_unsafe_keys, unmodelled_keys
+from capray.addons.configs.cluster_from_files import read_cluster, require_readable
 from capray.addons.configs.source import replace_fields
+from capray.addons.configs.table_of_faults.requirements import describe_unsafe_keys, unmodelled_keys
+from capray.addons.configs.table_of_faults.worst_cases import (
+    count_needed_keys,
+    is_sharded,
+    preview_faults,
+)
 from capray.addons.configs.voter_zones import describe_voter_zones
-from capray.addons.configs.worst_cases import count_needed_keys, is_sharded, preview_faults
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
 from capray.scenario.scenario import from_dict

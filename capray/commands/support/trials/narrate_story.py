@@ -1,7 +1,7 @@
 """The construction of a story's timeline from the record of its trial.
 
 The timeline has lines for scripted requests, faults, leader changes and rollbacks, and it includes
-the results of the story's expectations. `capray.plotting.prose.story_formatting` prints it.
+the results of the story's expectations. `capray.explaining.trial.story_formatting` prints it.
 """
 
 from __future__ import annotations
@@ -15,15 +15,23 @@ import msgspec
 from capray.addons.play.animation import anomalies as judging
 from capray.addons.play.animation.remote_clients import without_lock_notifications
 from capray.addons.play.animation.verdict import verdict_of
-from capray.commands.terminal.story_outcome_text import (
+from capray.commands.terminal.run_output.story_outcome_text import (
     classify_failure,
     describe_failure,
     describe_violation,
     summarize_verdict,
 )
-from capray.commands.terminal.transaction_lines import with_transactions
-from capray.commands.terminal.trial_text import leader_title
+from capray.commands.terminal.run_output.transaction_lines import with_transactions
+from capray.commands.terminal.run_output.trial_text import leader_title
 from capray.errors import TrialsFailed
+from capray.explaining.trial.faults import fault_wording
+from capray.explaining.trial.story_formatting import (
+    NarratedStory,
+    StoryLine,
+    format_partition,
+    format_story_time,
+)
+from capray.explaining.violation.one_sentence import describe_trial_violation, name_nodes
 from capray.measures.checkers.verdict import negated_level
 from capray.measures.consistency.list_anomalous_operations import LOST, OLD
 from capray.measures.inputs.leadership_spans import (
@@ -45,14 +53,6 @@ from capray.measures.story_expectations import (
     judge,
     judge_answer,
 )
-from capray.plotting.prose.story_formatting import (
-    NarratedStory,
-    StoryLine,
-    format_partition,
-    format_story_time,
-)
-from capray.plotting.prose.trial_faults import fault_wording
-from capray.plotting.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.record.operation_kinds import LOCKS
 from capray.record.record import FaultWindow, Operation, Record, Version

@@ -1,6 +1,6 @@
 """`capray run --seeds N`: repeat a trial with consecutive seeds, and judge every trial.
 
-`capray.commands.terminal.seeds_summary` computes and prints the median, the range and the worst
+`capray.commands.terminal.run_output.seeds_summary` computes and prints the median, the range and the worst
 seed of each metric.
 """
 
@@ -13,7 +13,7 @@ from functools import partial
 import msgspec
 
 from capray.addons.choose.constraints import Constraint, parse_constraint
-from capray.addons.configs.requirements import (
+from capray.addons.configs.table_of_faults.requirements import (
     describe_unconfirmed_results,
     why_requirements_cannot_pass,
 )
@@ -23,20 +23,20 @@ from capray.commands.run import (
     compute_user_measures,
     describe_tested_value,
 )
-from capray.commands.support.narrate_story import narrate_story
-from capray.commands.terminal.seeds_summary import (
+from capray.commands.support.trials.narrate_story import narrate_story
+from capray.commands.terminal.run_output.seeds_summary import (
     SeededTrial,
     format_seeds_summary,
     list_seeds,
     summarize_metrics,
 )
-from capray.commands.terminal.story_summary import incident_of, raise_if_unexpected
-from capray.commands.terminal.trial_text import list_setup
+from capray.commands.terminal.run_output.story_summary import incident_of, raise_if_unexpected
+from capray.commands.terminal.run_output.trial_text import list_setup
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
 from capray.common.theme import format_count
 from capray.errors import InputError, TrialFailure, TrialsFailed, invalid_value, refused_because
+from capray.explaining.trial.fault_caveats import describe_lasting_effects, fault_notes
 from capray.measures.measure import measure
-from capray.plotting.fault_caveats import describe_lasting_effects, fault_notes
 from capray.ray_actors.engines.engine import REAL, Engine
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario

@@ -8,10 +8,13 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.addons.choose.constraints import parse_constraint
-from capray.addons.configs.requirements import accept_unmodelled_keys, with_risks_of_schedule
+from capray.addons.configs.table_of_faults.requirements import (
+    accept_unmodelled_keys,
+    with_risks_of_schedule,
+)
 from capray.commands import run
 from capray.commands.support.options import command_line
-from capray.commands.support.trial_options import (
+from capray.commands.support.trials.trial_options import (
     FaultOptions,
     NamedTrial,
     require_parent_option,
@@ -143,7 +146,7 @@ def start_run(
     if not with_advice:
         raise InputError("--no-advice is accepted only with --config FILE and without a fault")
     if trial.config is not None:
-        from capray.commands.support.config_options import note_config, note_voter_zones
+        from capray.commands.support.trials.config_options import note_config, note_voter_zones
 
         config = with_risks_of_schedule(trial.config, trial.scenario.faults)
         request = replace(request, config=config)
@@ -152,7 +155,7 @@ def start_run(
     if seeds is None:
         run.run_one(request)
         return
-    from capray.commands.support.run_seeds import run_seeds
+    from capray.commands.support.trials.run_seeds import run_seeds
 
     is_sampled = cut.lasts in FIELD_DURATIONS
     run_seeds(request, seeds, lambda seed: (source.trial(seed) if is_sampled else trial).scenario)

@@ -142,9 +142,9 @@ def trial_from_options(
         raw.setdefault("nodes", nodes)
     config = None
     if config_files:
-        from capray.commands.support.config_options import read_config_under, with_enough_keys
+        from capray.commands.support.trials import config_options
 
-        config = read_config_under(config_files, raw, settings, is_real)
+        config = config_options.read_config_under(config_files, raw, settings, is_real)
         raw = config.scenario(**{name: raw[name] for name in raw if name != "settings"})
     if load := drop_unset_options(rate=rate, **of_workload):
         raw["workload"] = override_workload(_table(raw, "workload"), load)
@@ -157,7 +157,7 @@ def trial_from_options(
     raw = _with_fault_options(raw, cut, seed, "--toml" if file is None else str(file))
     if config is not None:
         raw = config.with_planned_stops(raw)
-        raw = raw if is_story(raw) else with_enough_keys(raw, seed)
+        raw = raw if is_story(raw) else config_options.with_enough_keys(raw, seed)
     story = story_from_dict(raw) if is_story(raw) else None
     with warnings.catch_warnings():
         if config is not None:  # Files set many keys that a given trial does not exercise.
@@ -172,8 +172,8 @@ def _refuse_cap_classes(typed: str) -> None:
     """Raise InputError with the example databases if a policy is given as `ca`, `cp` or `ap`."""
     if not re.fullmatch(r"\w\w(,\w\w)*", typed) or Path(typed).is_file():
         return  # Most commands need not import the sweeps.
-    from capray.commands.support.sweep_axes import is_cap_class
-    from capray.sweep.selection import cap_class_of
+    from capray.commands.support.sweeps.sweep_axes import is_cap_class
+    from capray.sweep.specification.selection import cap_class_of
     from capray.sweep.study_framework.scripts import load_script
 
     words = typed.split(",")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from capray.common.theme import format_count, join_names
-from capray.plotting.prose.trial_faults import format_seconds, unfinished_restart_outcome
-from capray.plotting.prose.trial_headline import Measurement, Pair
+from capray.explaining.trial.faults import format_seconds, unfinished_restart_outcome
+from capray.explaining.trial.headline import Measurement, Pair
 from capray.record.record import FaultWindow, NodeStop, Record
 from capray.replica import Replica
 from capray.scenario.fault_kinds import kind_named

@@ -33,12 +33,12 @@ from capray.measures.readings import (
 )
 from capray.policies.display_names import database_name
 from capray.scenario.scenario import Scenario
-from capray.sweep.anomalous_trials import (
+from capray.sweep.notes.anomalous_trials import (
     count_anomalies,
     describe_anomaly,
     describe_other_anomalies,
 )
-from capray.sweep.never_worked_text import describe_failed_seeds
+from capray.sweep.notes.never_worked_text import describe_failed_seeds
 
 # The metrics of every summary, each as the condition that a perfect trial meets.
 HEADLINE = (

@@ -2,7 +2,7 @@
 
 It consists of a headline, the setup, a table of request outcomes by phase and side, and the metrics
 that an operator looks for first. It is laid out for one screen of LINES lines and WIDTH columns.
-The counts come from capray.plotting.data.request_tallies, and the sentences from `trial_text`.
+The counts come from capray.explaining.trial.request_tallies, and the sentences from `trial_text`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 from rich.text import Text
 
-from capray.commands.terminal.trial_text import (
+from capray.commands.terminal.run_output.trial_text import (
     label_rows,
     list_key_metrics,
     list_setup,
@@ -20,10 +20,10 @@ from capray.commands.terminal.trial_text import (
 from capray.commands.terminal.wrap_and_progress import wrap_line
 from capray.common.display_table import DisplayTable, TableCell
 from capray.common.theme import TERMINAL, allocate_dots, format_duration, percent, terminal_symbol
-from capray.plotting.data.request_tallies import OutcomeRow
-from capray.plotting.fault_caveats import describe_disk_stalls
-from capray.plotting.prose.trial import TrialSummary
-from capray.plotting.prose.trial_headline import describe_trial_outcome
+from capray.explaining.trial.fault_caveats import describe_disk_stalls
+from capray.explaining.trial.headline import describe_trial_outcome
+from capray.explaining.trial.request_tallies import OutcomeRow
+from capray.explaining.trial.summary import TrialSummary
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 

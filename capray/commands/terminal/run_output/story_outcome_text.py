@@ -22,6 +22,7 @@ from capray.addons.play.animation.verdict import (
 )
 from capray.addons.play.animation.write_outcomes import is_complete_partition
 from capray.common.theme import format_duration, join_names
+from capray.explaining.violation.one_sentence import describe_trial_violation, name_nodes
 from capray.measures.applications import bank_anomalies
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
 from capray.measures.findings import findings_of
@@ -30,7 +31,6 @@ from capray.measures.inputs.transaction_ledger import BUSY
 from capray.measures.measure import measure
 from capray.measures.readings import Metrics, why_loss_is_unknown
 from capray.measures.story_expectations import UNSENT
-from capray.plotting.prose.trial_violation import describe_trial_violation, name_nodes
 from capray.policies.common.sql_driver import READ_ONLY
 from capray.record.operation_kinds import LOCKS
 from capray.record.record import Operation, Record

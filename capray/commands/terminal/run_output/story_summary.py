@@ -27,17 +27,17 @@ from capray.addons.play.site.mitigations import (
     parse_mitigation_spec,
 )
 from capray.commands.maintenance.run_mitigations import describe_in_standard_terms
-from capray.commands.support.narrate_story import narrate_story, simulate_in_process
-from capray.commands.terminal.story_outcome_text import REJECTED, TIMED_OUT, UNKNOWN
+from capray.commands.support.trials.narrate_story import narrate_story, simulate_in_process
+from capray.commands.terminal.run_output.story_outcome_text import REJECTED, TIMED_OUT, UNKNOWN
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.common.display_table import DisplayTable
 from capray.common.plain_data import Raw
 from capray.common.theme import format_duration, join_names, percent
 from capray.errors import TrialsFailed, duration_us
+from capray.explaining.trial.story_formatting import NarratedStory, StoryLine, print_story
 from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord
-from capray.plotting.prose.story_formatting import NarratedStory, StoryLine, print_story
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
 

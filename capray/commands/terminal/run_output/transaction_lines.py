@@ -11,10 +11,13 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from capray.addons.play.prose.transaction_outcomes import OK, WRONG, outcomes_by_transaction
-from capray.commands.terminal.story_outcome_text import classify_failure, describe_failure
+from capray.commands.terminal.run_output.story_outcome_text import (
+    classify_failure,
+    describe_failure,
+)
+from capray.explaining.trial.story_formatting import StoryLine
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.inputs.transaction_ledger import final_ledger, is_transaction_attempt
-from capray.plotting.prose.story_formatting import StoryLine
 from capray.record.record import Operation, Record
 
 # The meaning of each SQLSTATE (PostgreSQL 15 manual, appendix A).

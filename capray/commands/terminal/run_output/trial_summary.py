@@ -16,17 +16,13 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.addons.play.prose.transaction_outcomes import summarize_transactions
-from capray.commands.terminal.single_trial_table import NO_PAGE, format_trial_table
-from capray.commands.terminal.trial_text import list_setup, rejected_share
+from capray.commands.terminal.run_output.single_trial_table import NO_PAGE, format_trial_table
+from capray.commands.terminal.run_output.trial_text import list_setup, rejected_share
 from capray.commands.terminal.wrap_and_progress import columns
 from capray.common.theme import can_encode, terminal_symbol
 from capray.common.vocabulary import METRICS
 from capray.errors import show_us
-from capray.measures.definition import Definition
-from capray.measures.inputs.phases import metric_column_name
-from capray.measures.measure import DEFINED, DEFINITIONS
-from capray.measures.readings import IN_SENTENCE, Kind, read, word
-from capray.plotting.fault_caveats import (
+from capray.explaining.trial.fault_caveats import (
     describe_disk_stalls,
     describe_lasting_effects,
     describe_untriggered_faults,
@@ -34,10 +30,14 @@ from capray.plotting.fault_caveats import (
     fault_notes,
     note_of,
 )
-from capray.plotting.placements import describe_placements, describe_sampling
-from capray.plotting.prose.trial import summarize_trial
-from capray.plotting.prose.trial_faults import FaultDetails
-from capray.plotting.prose.trial_headline import describe_trial_outcome, list_verdicts
+from capray.explaining.trial.faults import FaultDetails
+from capray.explaining.trial.headline import describe_trial_outcome, list_verdicts
+from capray.explaining.trial.placements import describe_placements, describe_sampling
+from capray.explaining.trial.summary import summarize_trial
+from capray.measures.definition import Definition
+from capray.measures.inputs.phases import metric_column_name
+from capray.measures.measure import DEFINED, DEFINITIONS
+from capray.measures.readings import IN_SENTENCE, Kind, read, word
 from capray.policies.display_names import database_name, policy_name
 from capray.policies.profiles import profile_of
 from capray.record.record import Record

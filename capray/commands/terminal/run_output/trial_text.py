@@ -8,9 +8,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from capray.commands.terminal.planned_stops_text import list_stop_assumptions, list_stop_results
+from capray.commands.terminal.run_output.planned_stops_text import (
+    list_stop_assumptions,
+    list_stop_results,
+)
 from capray.common.theme import format_count, format_duration
 from capray.errors import show_us
+from capray.explaining.trial.fault_caveats import describe_disk_stalls, extract_fault_details
+from capray.explaining.trial.faults import FaultDetails, format_seconds
+from capray.explaining.trial.headline import (
+    Measurement,
+    Pair,
+    is_partial_partition,
+    list_recovery,
+    list_verdicts,
+    name_fault,
+)
+from capray.explaining.trial.outage import describe_outage
+from capray.explaining.trial.placements import describe_placements, name_zones
+from capray.explaining.trial.request_tallies import OutcomeRow
+from capray.explaining.trial.summary import TrialSummary
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.readings import NEVER, read
 from capray.measures.side_names import (
@@ -19,27 +36,13 @@ from capray.measures.side_names import (
     name_side_in_words,
     side_order,
 )
-from capray.plotting.data.request_tallies import OutcomeRow
-from capray.plotting.fault_caveats import describe_disk_stalls, extract_fault_details
-from capray.plotting.placements import describe_placements, name_zones
-from capray.plotting.prose.outage import describe_outage
-from capray.plotting.prose.trial import TrialSummary
-from capray.plotting.prose.trial_faults import FaultDetails, format_seconds
-from capray.plotting.prose.trial_headline import (
-    Measurement,
-    Pair,
-    is_partial_partition,
-    list_recovery,
-    list_verdicts,
-    name_fault,
-)
-from capray.plotting.prose.workload import describe_workload
+from capray.plotting.captions.workload import describe_workload
 from capray.policies.profiles import profile_of, registered_profile
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.scenario import Scenario
-from capray.sweep.partition_side_sizes import describe_zones
-from capray.sweep.workload_and_fault_spec import build_offered_load
+from capray.sweep.specification.partition_side_sizes import describe_zones
+from capray.sweep.specification.workload_and_faults import build_offered_load
 
 LONG_US = 1_000_000  # A shorter outage or lag is not worth a line.
 STOPPING = KindsWith("is_node_down")

@@ -13,24 +13,24 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from capray.common.theme import make_units_nonbreaking
-from capray.plotting.data.applicability import overwrites_conflicting_writes
-from capray.plotting.data.curve_axes import NODES, CurveAxis, Tick
-from capray.plotting.data.curve_categories import spread_within_categories
-from capray.plotting.data.curve_scales import is_log_scale
-from capray.plotting.data.curves import Curves, Metric, Panel, label_band
-from capray.plotting.data.zero_metrics import WITHOUT_OVERWRITES
-from capray.plotting.figures.category_labels import extra_label_height, width_for_level_labels
-from capray.plotting.figures.static.canvas import text_width
-from capray.plotting.figures.static.curve_rows import describe_zero
-from capray.plotting.figures.static.curve_sheet import UNIT_SIZE, CurveSheet
-from capray.plotting.figures.static.plot_frame import (
+from capray.plotting.curves.axes import NODES, CurveAxis, Tick
+from capray.plotting.curves.caption import common_fixed_values
+from capray.plotting.curves.categories import spread_within_categories
+from capray.plotting.curves.layout.category_labels import extra_label_height, width_for_level_labels
+from capray.plotting.curves.layout.curve_rows import describe_zero
+from capray.plotting.curves.layout.curve_scales import is_log_scale
+from capray.plotting.curves.layout.curve_sheet import UNIT_SIZE, CurveSheet
+from capray.plotting.curves.layout.plot_frame import (
     MARGIN,
     Pen,
     PlotArea,
     PlotFrame,
     wrap_axis_title,
 )
-from capray.plotting.prose.curves_caption import common_fixed_values
+from capray.plotting.curves.panels import Curves, Metric, Panel, label_band
+from capray.plotting.curves.zero_metrics import WITHOUT_OVERWRITES
+from capray.plotting.drawing.canvas import text_width
+from capray.plotting.points.applicability import overwrites_conflicting_writes
 
 SCALE_WIDTH = 46  # pixels to the left of the first column
 GAP = 12  # pixels between two columns

@@ -15,10 +15,19 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import LINES
-from capray.plotting.data.applicability import overwrites_conflicting_writes, stale_reads_apply
-from capray.plotting.data.curve_axes import DURATION, NODES, CurveAxis, Tick
-from capray.plotting.data.curve_scales import axis_range, is_log_scale, value_ticks_for
-from capray.plotting.data.curves import (
+from capray.plotting.curves.axes import DURATION, NODES, CurveAxis, Tick
+from capray.plotting.curves.layout.category_labels import extra_label_height, width_for_level_labels
+from capray.plotting.curves.layout.curve_scales import axis_range, is_log_scale, value_ticks_for
+from capray.plotting.curves.layout.curve_sheet import CurveSheet
+from capray.plotting.curves.layout.plot_frame import (
+    MARGIN,
+    Pen,
+    PlotArea,
+    PlotFrame,
+    trial_legend,
+    wrap_axis_title,
+)
+from capray.plotting.curves.panels import (
     AVAILABILITY,
     CONVERGENCE,
     MAJORITY,
@@ -31,19 +40,10 @@ from capray.plotting.data.curves import (
     Panel,
     label_band,
 )
-from capray.plotting.data.zero_metrics import WITHOUT_OVERWRITES
-from capray.plotting.figures.category_labels import extra_label_height, width_for_level_labels
-from capray.plotting.figures.interactive.style import LineStyle
-from capray.plotting.figures.static.canvas import text_width, wrap_evenly
-from capray.plotting.figures.static.curve_sheet import CurveSheet
-from capray.plotting.figures.static.plot_frame import (
-    MARGIN,
-    Pen,
-    PlotArea,
-    PlotFrame,
-    trial_legend,
-    wrap_axis_title,
-)
+from capray.plotting.curves.zero_metrics import WITHOUT_OVERWRITES
+from capray.plotting.drawing.canvas import text_width, wrap_evenly
+from capray.plotting.drawing.style import LineStyle
+from capray.plotting.points.applicability import overwrites_conflicting_writes, stale_reads_apply
 from capray.policies.profiles import registered_profile
 
 NAMES_BESIDE_FROM = 640  # The least width in pixels that has room for a column of names.

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from capray.plotting.data.curve_axes import CurveAxis, Tick
-from capray.plotting.data.curves import Metric
-from capray.plotting.data.plot_series import Estimate
+from capray.plotting.curves.axes import CurveAxis, Tick
+from capray.plotting.curves.panels import Metric
+from capray.plotting.points.plot_series import Estimate
 
 LOG_FROM = 100  # A vertical axis gets a log scale if its values span this factor.
 

@@ -1,7 +1,7 @@
 """Provide `CurveSheet`, on which the layouts of the curves figure place their texts and panels.
 
 The layouts decide what the figure says and where, and never write SVG themselves. This sheet turns
-their calls into SVG, and its subclass in `interactive/plotly_sheet.py` turns the same calls into a
+their calls into SVG, and its subclass in `plotly_sheet.py` turns the same calls into a
 Plotly figure, so that neither form can lack a panel or a warning of the other.
 """
 
@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from capray.plotting.data.curve_axes import CurveAxis, Tick
-from capray.plotting.figures.static.canvas import Drawing
-from capray.plotting.figures.static.plot_frame import Pen, PlotArea, PlotFrame, draw_legend, shade
+from capray.plotting.curves.axes import CurveAxis, Tick
+from capray.plotting.curves.layout.plot_frame import Pen, PlotArea, PlotFrame, draw_legend, shade
+from capray.plotting.drawing.canvas import Drawing
 
 UNIT_SIZE = 10.5  # pixels
 

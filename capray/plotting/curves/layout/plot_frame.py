@@ -18,21 +18,21 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.measures.readings import Kind
-from capray.plotting.data.curve_axes import CurveAxis, Tick
-from capray.plotting.data.curve_dimensions import label_in_result, result_name
-from capray.plotting.data.curve_scales import (
+from capray.plotting.curves.axes import CurveAxis, Tick
+from capray.plotting.curves.caption import BOUND_ARROWS
+from capray.plotting.curves.layout.category_labels import LINE_SPACING, fit_category_labels
+from capray.plotting.curves.layout.curve_scales import (
     axis_fraction,
     axis_range,
     is_log_scale,
     readable_ticks,
 )
-from capray.plotting.data.curves import CensoredPoint, CurvePoint, Metric, Panel, describe_wait
-from capray.plotting.data.plot_series import describe_missing
-from capray.plotting.figures.category_labels import LINE_SPACING, fit_category_labels
-from capray.plotting.figures.interactive.style import LineStyle, format_estimate_briefly
-from capray.plotting.figures.point_notes import NOTE_SIZE, NotePlacer, PointNote
-from capray.plotting.figures.static.canvas import Drawing, text_width, wrap_evenly
-from capray.plotting.prose.curves_caption import BOUND_ARROWS
+from capray.plotting.curves.layout.point_notes import NOTE_SIZE, NotePlacer, PointNote
+from capray.plotting.curves.panels import CensoredPoint, CurvePoint, Metric, Panel, describe_wait
+from capray.plotting.drawing.canvas import Drawing, text_width, wrap_evenly
+from capray.plotting.drawing.style import LineStyle, format_estimate_briefly
+from capray.plotting.points.curve_dimensions import label_in_result, result_name
+from capray.plotting.points.plot_series import describe_missing
 
 MARK_GAP = 7  # The pixels that two growth marks need between their centres.
 MARGIN = 12  # pixels around a figure

@@ -14,9 +14,8 @@ from capray.common.plain_data import Row
 from capray.errors import invalid_value
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
-from capray.plotting.data.applicability import stale_reads_apply
-from capray.plotting.data.curve_axes import CONFIGURATION, DURATION, Tick, line_label
-from capray.plotting.data.curves import (
+from capray.plotting.curves.axes import CONFIGURATION, DURATION, Tick, line_label
+from capray.plotting.curves.panels import (
     MOST_OVERLAID,
     STALE_READS,
     Curves,
@@ -24,7 +23,8 @@ from capray.plotting.data.curves import (
     Panel,
     build_curves,
 )
-from capray.plotting.data.metric_titles import title_against
+from capray.plotting.points.applicability import stale_reads_apply
+from capray.plotting.points.metric_titles import title_against
 from capray.sweep.storage.manifest import Manifest
 
 PATHS = "Each path leads from the shortest partition to the longest, which has the large marker."

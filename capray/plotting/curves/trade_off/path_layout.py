@@ -13,25 +13,25 @@ from collections.abc import Iterator, Sequence
 from itertools import count, groupby, pairwise
 from typing import NamedTuple
 
-from capray.plotting.data.curve_axes import Tick
-from capray.plotting.data.curve_scales import is_log_scale, value_ticks_for
-from capray.plotting.data.curves import CurveLine, CurvePoint, Panel, label_band
-from capray.plotting.data.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
-from capray.plotting.data.plot_series import describe_missing
-from capray.plotting.figures.interactive.label_placement import (
+from capray.plotting.curves.axes import Tick
+from capray.plotting.curves.layout.curve_scales import is_log_scale, value_ticks_for
+from capray.plotting.curves.layout.plot_frame import (
+    BOUND_MARKER,
+    SIDEWAYS_BOUND_MARKER,
+    format_point,
+)
+from capray.plotting.curves.layout.point_notes import turn_sideways
+from capray.plotting.curves.panels import CurveLine, CurvePoint, Panel, label_band
+from capray.plotting.curves.trade_off.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
+from capray.plotting.drawing.canvas import text_width, wrap_evenly
+from capray.plotting.drawing.label_placement import (
     Box,
     LabelPosition,
     box_around,
     place_label,
 )
-from capray.plotting.figures.interactive.style import format_trial_coverage
-from capray.plotting.figures.point_notes import turn_sideways
-from capray.plotting.figures.static.canvas import text_width, wrap_evenly
-from capray.plotting.figures.static.plot_frame import (
-    BOUND_MARKER,
-    SIDEWAYS_BOUND_MARKER,
-    format_point,
-)
+from capray.plotting.drawing.style import format_trial_coverage
+from capray.plotting.points.plot_series import describe_missing
 
 Pixel = tuple[float, float]
 # The distance of a band from its scale, and the room at each end, as fractions of the scale.

@@ -10,25 +10,9 @@ import math
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from capray.plotting.data.configuration_styles import GREY
-from capray.plotting.data.metric_paths import MetricPaths
-from capray.plotting.figures.interactive.curves_plot import PHONE_WIDTH
-from capray.plotting.figures.interactive.restylable import (
-    TOP_LEGEND,
-    layout_with_template,
-    legend_height,
-    make_panel_title,
-    set_wrapped_title,
-)
-from capray.plotting.figures.interactive.style import (
-    escape_for_plotly,
-    hollow_marker,
-    make_line_shape,
-    scatter,
-    with_opacity,
-    wrap_for_plotly,
-)
-from capray.plotting.figures.path_layout import (
+from capray.plotting.curves.curves_plotly import PHONE_WIDTH
+from capray.plotting.curves.trade_off.metric_paths import MetricPaths
+from capray.plotting.curves.trade_off.path_layout import (
     NAME_SIZE,
     NOTE_SIZE,
     ConfigurationPath,
@@ -38,7 +22,23 @@ from capray.plotting.figures.path_layout import (
     Scale,
     lay_out_plots,
 )
-from capray.plotting.figures.static.paths_svg import count_columns
+from capray.plotting.curves.trade_off.paths_svg import count_columns
+from capray.plotting.drawing.configuration_styles import GREY
+from capray.plotting.drawing.restylable import (
+    TOP_LEGEND,
+    layout_with_template,
+    legend_height,
+    make_panel_title,
+    set_wrapped_title,
+)
+from capray.plotting.drawing.style import (
+    escape_for_plotly,
+    hollow_marker,
+    make_line_shape,
+    scatter,
+    with_opacity,
+    wrap_for_plotly,
+)
 
 PLOT_HEIGHT, ABOVE, BELOW = 310, 40, 56  # pixels: a plot area, its heading and its axis
 LEFT, RIGHT = 72, 8  # pixels beside a plot

@@ -5,17 +5,17 @@ from __future__ import annotations
 import math
 from html import escape
 
-from capray.plotting.data.metric_paths import MetricPaths
-from capray.plotting.figures.interactive.label_placement import LINE
-from capray.plotting.figures.path_layout import (
+from capray.plotting.curves.layout.plot_frame import MARGIN, Pen
+from capray.plotting.curves.trade_off.metric_paths import MetricPaths
+from capray.plotting.curves.trade_off.path_layout import (
     NAME_SIZE,
     NOTE_SIZE,
     ConfigurationPath,
     PathPlot,
     lay_out_plots,
 )
-from capray.plotting.figures.static.canvas import Drawing, wrap_evenly
-from capray.plotting.figures.static.plot_frame import MARGIN, Pen
+from capray.plotting.drawing.canvas import Drawing, wrap_evenly
+from capray.plotting.drawing.label_placement import LINE
 
 LEFT = 50  # pixels for the ticks of a vertical axis
 LEAST_CELL, LEAST_CELL_FOR_SHORT_NAMES = 330, 220  # The least width of a plot with its axes.

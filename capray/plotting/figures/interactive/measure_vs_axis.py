@@ -1,6 +1,6 @@
 """Plot any metric against one dimension of a sweep, with a menu that selects the metric.
 
-The points come from `plotting/data/curves.py`, and `curves_plot.py` draws them, so they equal those of the
+The points come from `plotting/curves/panels.py`, and `curves_plot.py` draws them, so they equal those of the
 curves figure. A point's `customdata` holds its label, cluster size and duration, which the report
 uses to list the trials when the point is clicked.
 """
@@ -11,13 +11,16 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
-from capray.plotting.data.configuration_styles import (
-    assign_configuration_styles,
-    select_initial_labels,
+from capray.plotting.curves.axes import CurveAxis, Tick, line_label
+from capray.plotting.curves.curves_plotly import (
+    horizontal_axis,
+    line_traces,
+    separate_notes,
+    vertical_axis,
 )
-from capray.plotting.data.curve_axes import CurveAxis, Tick, line_label
-from capray.plotting.data.curve_dimensions import find_dimensions
-from capray.plotting.data.curves import (
+from capray.plotting.curves.curves_svg import shared_value_ticks
+from capray.plotting.curves.layout.category_labels import extra_label_height
+from capray.plotting.curves.panels import (
     CurveLine,
     Metric,
     Panel,
@@ -26,15 +29,11 @@ from capray.plotting.data.curves import (
     in_fitting_unit,
     metric_for,
 )
-from capray.plotting.data.plot_series import names_by_label, result_by_label
-from capray.plotting.figures.category_labels import extra_label_height
-from capray.plotting.figures.interactive.curves_plot import (
-    horizontal_axis,
-    line_traces,
-    separate_notes,
-    vertical_axis,
+from capray.plotting.drawing.configuration_styles import (
+    assign_configuration_styles,
+    select_initial_labels,
 )
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.drawing.style import (
     MenuChoice,
     add_choice_menu,
     assign_line_styles,
@@ -42,8 +41,9 @@ from capray.plotting.figures.interactive.style import (
     grouped_legend_room,
     page_layout,
 )
-from capray.plotting.figures.static.curves_svg import shared_value_ticks
-from capray.plotting.pages.labels_and_captions import MeasureColumn
+from capray.plotting.pages.report_sections.labels_and_captions import MeasureColumn
+from capray.plotting.points.curve_dimensions import find_dimensions
+from capray.plotting.points.plot_series import names_by_label, result_by_label
 
 Plain = dict[str, Any]
 HIGH, TOP = 380, 56  # pixels: the height of the plot, and the space above it for the menu

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row
-from capray.plotting.data.curve_dimensions import find_dimensions, swept_settings
 from capray.plotting.figures.interactive.measure_vs_axis import Plain, plot_measures_vs_dimension
-from capray.plotting.pages.labels_and_captions import select_measure_columns
+from capray.plotting.pages.report_sections.labels_and_captions import select_measure_columns
+from capray.plotting.points.curve_dimensions import find_dimensions, swept_settings
 
 __all__ = ["plot_measures_vs_settings", "swept_settings"]
 

@@ -14,17 +14,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, LINES, format_count
 from capray.common.vocabulary import metric_column
-from capray.plotting.data.curve_axes import CONFIGURATION, CurveAxis, Tick
-from capray.plotting.data.curves import CurveLine, build_panel, metric_for
-from capray.plotting.data.metric_titles import title_of
-from capray.plotting.data.plot_series import (
-    count_missing,
-    main_size,
-    names_by_label,
-    partitioned_rows,
-)
-from capray.plotting.figures.interactive.curves_plot import line_traces
-from capray.plotting.figures.interactive.style import (
+from capray.plotting.curves.axes import CONFIGURATION, CurveAxis, Tick
+from capray.plotting.curves.curves_plotly import line_traces
+from capray.plotting.curves.layout.plot_frame import SIDEWAYS_BOUND_MARKER
+from capray.plotting.curves.layout.point_notes import ARROW_SIZE, turn_sideways
+from capray.plotting.curves.panels import CurveLine, build_panel, metric_for
+from capray.plotting.drawing.style import (
     LineStyle,
     escape_for_plotly,
     format_figure_title,
@@ -32,8 +27,13 @@ from capray.plotting.figures.interactive.style import (
     make_line_shape,
     page_layout,
 )
-from capray.plotting.figures.point_notes import ARROW_SIZE, turn_sideways
-from capray.plotting.figures.static.plot_frame import SIDEWAYS_BOUND_MARKER
+from capray.plotting.points.metric_titles import title_of
+from capray.plotting.points.plot_series import (
+    count_missing,
+    main_size,
+    names_by_label,
+    partitioned_rows,
+)
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

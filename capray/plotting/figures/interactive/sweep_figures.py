@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from capray.common.plain_data import Row
-from capray.plotting.data.curve_axes import DURATION, NODES, value_with_most
-from capray.plotting.data.plot_series import (
-    pick_size_and_duration,
-)
+from capray.plotting.curves.axes import DURATION, NODES, value_with_most
 from capray.plotting.figures.interactive.measure_vs_axis import (
     Axis,
     Plain,
     plot_measures_vs_dimension,
 )
-from capray.plotting.pages.labels_and_captions import select_measure_columns
+from capray.plotting.pages.report_sections.labels_and_captions import select_measure_columns
+from capray.plotting.points.plot_series import (
+    pick_size_and_duration,
+)
 
 
 def plot_detail_figures(

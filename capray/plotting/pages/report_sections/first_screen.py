@@ -14,25 +14,28 @@ from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import duration_us
-from capray.plotting.data.plot_series import deadline_of
-from capray.plotting.data.summary_by_database import (
+from capray.plotting.drawing.canvas import PAGE
+from capray.plotting.headline_figure.bars import draw_headline_bars
+from capray.plotting.headline_figure.cells import explain_terms
+from capray.plotting.headline_figure.sentences import format_partition_duration, headline
+from capray.plotting.headline_figure.spread import describe_hidden_results
+from capray.plotting.headline_figure.summary_by_database import (
     PartitionSummary,
     default_size_and_duration,
     durations_by_size,
     rows_of_point,
     summarize_partition,
 )
-from capray.plotting.data.sweep_summary import SweepSummary, summarize_sweep
-from capray.plotting.figures.static.canvas import PAGE
-from capray.plotting.figures.static.headline_bars import draw_headline_bars
 from capray.plotting.pages.html import collapsible_section, embed_json, folded_notes
-from capray.plotting.pages.over_time_section import time_section
-from capray.plotting.pages.point_table_html import render_opening, render_point_table
-from capray.plotting.pages.summary_table import render_summary_table
-from capray.plotting.prose.headline import format_partition_duration, headline
-from capray.plotting.prose.headline_cells import explain_terms
-from capray.plotting.prose.spread import describe_hidden_results
-from capray.sweep.notebook_notes import render_replays
+from capray.plotting.pages.report_sections.over_time_section import time_section
+from capray.plotting.pages.report_sections.point_table_html import (
+    render_opening,
+    render_point_table,
+)
+from capray.plotting.pages.report_sections.summary_table import render_summary_table
+from capray.plotting.points.plot_series import deadline_of
+from capray.plotting.sweep_summary.summary import SweepSummary, summarize_sweep
+from capray.sweep.notes.notebook_notes import render_replays
 from capray.sweep.storage.manifest import Manifest
 
 MOST_CUTS = 60  # Beyond this many choices of size and duration, the menu omits some durations.

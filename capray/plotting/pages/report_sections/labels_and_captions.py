@@ -12,8 +12,9 @@ from capray.common.vocabulary import metric_column
 from capray.measures.definition import Definition
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.measures.readings import read
-from capray.plotting.data.metric_titles import OWN_TITLES
-from capray.plotting.data.plot_series import (
+from capray.plotting.captions.voters import VOTERS
+from capray.plotting.points.metric_titles import OWN_TITLES
+from capray.plotting.points.plot_series import (
     BROKE,
     LINE_NAME,
     OF_RESULT,
@@ -21,7 +22,6 @@ from capray.plotting.data.plot_series import (
     WORKLOAD,
     ZONES,
 )
-from capray.plotting.data.voters import VOTERS
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.user_measures import is_user_measure_column
 

@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.plotting.data.time_curves import TIME_TITLE, TimeCurves, build_stored_time_curves
-from capray.plotting.figures.interactive.time_plot import plot_time_curves
-from capray.plotting.figures.static.canvas import PAGE, render_responsive
-from capray.plotting.figures.static.curves_svg import NARROW
-from capray.plotting.figures.static.time_svg import draw_time_svg
+from capray.plotting.curves.curves_svg import NARROW
+from capray.plotting.drawing.canvas import PAGE, render_responsive
+from capray.plotting.over_time.time_caption import describe_time_curves
+from capray.plotting.over_time.time_curves import TIME_TITLE, TimeCurves, build_stored_time_curves
+from capray.plotting.over_time.time_plotly import plot_time_curves
+from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.plotting.pages.curves_html import DESKTOP, OWN_PAGE, plot_or_drawing, with_caption
 from capray.plotting.pages.html import EMBEDDED, embed_json, folded_notes
-from capray.plotting.prose.time_caption import describe_time_curves
 
 ANCHOR = "time-curves"
 

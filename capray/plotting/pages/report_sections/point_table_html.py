@@ -8,9 +8,9 @@ from itertools import groupby
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import make_units_nonbreaking
-from capray.plotting.data.point_table import PointCell, PointColumn, PointTable
-from capray.plotting.data.sweep_summary import SweepSummary
-from capray.sweep.notebook_notes import render_replays
+from capray.plotting.sweep_summary.point_table import PointCell, PointColumn, PointTable
+from capray.plotting.sweep_summary.summary import SweepSummary
+from capray.sweep.notes.notebook_notes import render_replays
 
 
 def render_point_table(summary: SweepSummary, figure: str = "") -> str:

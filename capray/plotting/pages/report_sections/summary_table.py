@@ -14,25 +14,25 @@ from capray.common.display_table import DisplayTable, TableCell
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.measures.readings import explain_bounds, mark_bound
-from capray.plotting.data.applicability import is_loss_measurable, stale_reads_apply
-from capray.plotting.data.plot_series import best_estimate, count_missing, read_point
-from capray.plotting.data.summary_by_database import (
-    DatabaseSummary,
-    PartitionSummary,
-    list_linearizability_verdicts,
-)
-from capray.plotting.figures.interactive.style import format_estimate_briefly, format_trial_coverage
-from capray.plotting.pages.labels_and_captions import (
-    MeasureColumn,
-    definition_of,
-    select_measure_columns,
-)
-from capray.plotting.prose.headline import describe_summarized_faults, format_mean_count
-from capray.plotting.prose.headline_cells import (
+from capray.plotting.drawing.style import format_estimate_briefly, format_trial_coverage
+from capray.plotting.headline_figure.cells import (
     NOT_MEASURED,
     format_lost_writes,
     format_stale_reads,
 )
+from capray.plotting.headline_figure.sentences import describe_summarized_faults, format_mean_count
+from capray.plotting.headline_figure.summary_by_database import (
+    DatabaseSummary,
+    PartitionSummary,
+    list_linearizability_verdicts,
+)
+from capray.plotting.pages.report_sections.labels_and_captions import (
+    MeasureColumn,
+    definition_of,
+    select_measure_columns,
+)
+from capray.plotting.points.applicability import is_loss_measurable, stale_reads_apply
+from capray.plotting.points.plot_series import best_estimate, count_missing, read_point
 
 SEEN = (  # the main metrics, which are shown if they were measured
     "availability_during",

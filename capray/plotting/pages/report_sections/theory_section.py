@@ -11,9 +11,9 @@ from html import escape
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.plotting.data.cap_points import counterexamples, find_available_without_violation
-from capray.plotting.data.plot_series import deadline_of, names_by_label, partitioned_rows
 from capray.plotting.pages.html import collapsible_section
+from capray.plotting.points.cap_points import counterexamples, find_available_without_violation
+from capray.plotting.points.plot_series import deadline_of, names_by_label, partitioned_rows
 from capray.sweep.storage.manifest import Manifest
 
 EXPECTED = "<h3>Why each configuration behaves as it does</h3><dl class=theory>{lines}</dl>"

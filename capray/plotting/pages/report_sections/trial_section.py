@@ -17,16 +17,16 @@ from itertools import chain, repeat
 from math import log
 from typing import Any, NamedTuple
 
-from capray.plotting.data.record_violation import explain_record_violation
-from capray.plotting.figures.interactive.spacetime import build_spacetime_dict
-from capray.plotting.figures.interactive.timeline import build_timeline_dict
-from capray.plotting.figures.static.canvas import PAGE
-from capray.plotting.figures.static.request_strips import draw_trial
-from capray.plotting.figures.violation import draw_violation
+from capray.explaining.trial.faults import NO_FAULT_DETAILS, FaultDetails
+from capray.explaining.trial.summary import TrialSummary, summarize_trial
+from capray.explaining.violation.record_violation import explain_record_violation
+from capray.plotting.drawing.canvas import PAGE
 from capray.plotting.pages.figure_html import adapt_for_phone, split_off_title
 from capray.plotting.pages.html import as_json, embed_json, height_of
-from capray.plotting.prose.trial import TrialSummary, summarize_trial
-from capray.plotting.prose.trial_faults import NO_FAULT_DETAILS, FaultDetails
+from capray.plotting.single_trial.request_strips import draw_trial
+from capray.plotting.single_trial.spacetime import build_spacetime_dict
+from capray.plotting.single_trial.timeline import build_timeline_dict
+from capray.plotting.single_trial.violation import draw_violation
 from capray.record.record import Record
 
 TRIAL_BYTES = 5_000_000  # before compression, which leaves less than a third

@@ -14,11 +14,16 @@ from typing import Any
 from capray.common.plain_data import Row
 from capray.measures.measure import WINDOW_COUNTS
 from capray.plotting.pages.html import collapsible_section, embed_json
-from capray.plotting.pages.inexact_cells import INEXACT_CELLS, word_inexact_cells
-from capray.plotting.pages.labels_and_captions import CAPTIONS, DEFINITIONS, SUMMARY, definition_of
+from capray.plotting.pages.report_sections.inexact_cells import INEXACT_CELLS, word_inexact_cells
+from capray.plotting.pages.report_sections.labels_and_captions import (
+    CAPTIONS,
+    DEFINITIONS,
+    SUMMARY,
+    definition_of,
+)
+from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.trial_replay import replay_command
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
 OMITTED = "trials_without_a_value"  # For a row of means, how many trials each mean omits.

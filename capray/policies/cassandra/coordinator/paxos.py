@@ -28,7 +28,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import astuple, replace
 
-from capray.policies.cassandra.conditions import Condition
+from capray.policies.cassandra.coordinator.conditions import Condition
+from capray.policies.cassandra.coordinator.reads import Reads
+from capray.policies.cassandra.coordinator.writes import Writes
 from capray.policies.cassandra.messages import (
     NO_BALLOT,
     Accepted,
@@ -40,9 +42,7 @@ from capray.policies.cassandra.messages import (
     Propose,
     Register,
 )
-from capray.policies.cassandra.reads import Reads
 from capray.policies.cassandra.shared_node_state import IDS_PER_PROCESS, Server, count_answer
-from capray.policies.cassandra.writes import Writes
 from capray.policies.common.expiring_keys import unexpired_value
 from capray.policies.common.lww_cells import ABSENT, Cell
 from capray.policies.common.ring import EVERY, Needs

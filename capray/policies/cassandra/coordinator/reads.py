@@ -20,10 +20,10 @@ import msgspec
 from msgspec.structs import replace
 from mypy_extensions import mypyc_attr
 
+from capray.policies.cassandra.coordinator.snitch import DynamicSnitch, LatencyPercentile
+from capray.policies.cassandra.coordinator.writes import Writes
 from capray.policies.cassandra.messages import ReadRepair, ReadRequest
 from capray.policies.cassandra.shared_node_state import Server, count_answer
-from capray.policies.cassandra.snitch import DynamicSnitch, LatencyPercentile
-from capray.policies.cassandra.writes import Writes
 from capray.policies.common.expiring_keys import unexpired_value
 from capray.policies.common.lww_cells import ABSENT, Cell, digest, is_same_write, wins
 from capray.policies.common.ring import EVERY, Needs

@@ -14,9 +14,9 @@ from __future__ import annotations
 import msgspec
 from mypy_extensions import mypyc_attr
 
+from capray.policies.cassandra.coordinator.snitch import LatencyPercentile
 from capray.policies.cassandra.messages import Mutation
 from capray.policies.cassandra.shared_node_state import Server, count_answer
-from capray.policies.cassandra.snitch import LatencyPercentile
 from capray.policies.common.lww_cells import Cell
 from capray.policies.common.ring import EVERY, Needs
 from capray.replica import NEVER_US, Request

@@ -12,7 +12,9 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
-from capray.policies.kafka.elections import Rules, build_partition_change
+from capray.policies.kafka.kraft.elections import Rules, build_partition_change
+from capray.policies.kafka.kraft.metadata import NOBODY, Broker, Image, Partition, Record
+from capray.policies.kafka.kraft.quorum import Quorum
 from capray.policies.kafka.messages import (
     FENCED_EPOCH,
     INVALID_REQUEST,
@@ -34,8 +36,6 @@ from capray.policies.kafka.messages import (
     Reassign,
     RegisterBroker,
 )
-from capray.policies.kafka.metadata import NOBODY, Broker, Image, Partition, Record
-from capray.policies.kafka.quorum import Quorum
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import LONG_AGO_US, Replica
 

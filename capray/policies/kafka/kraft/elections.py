@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from capray.policies.kafka.metadata import NOBODY, Partition
+from capray.policies.kafka.kraft.metadata import NOBODY, Partition
 
 
 class Rules(NamedTuple):

@@ -19,6 +19,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from capray.policies.kafka.connections import Connections, backoff
+from capray.policies.kafka.kraft.metadata import NOBODY, Entry, MetadataLog, Record
 from capray.policies.kafka.messages import (
     FENCED_EPOCH,
     BeginQuorumEpoch,
@@ -30,7 +31,6 @@ from capray.policies.kafka.messages import (
     Vote,
     Voted,
 )
-from capray.policies.kafka.metadata import NOBODY, Entry, MetadataLog, Record
 from capray.policies.kafka.settings import KafkaSettings
 from capray.replica import Replica, majority
 

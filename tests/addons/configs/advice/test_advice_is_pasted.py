@@ -12,7 +12,7 @@ import capray
 from capray.addons.configs.advice.find_fix import candidate_fixes
 from capray.addons.configs.advice.placed_lines import write_settings
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_trials import FaultRunner
+from capray.addons.configs.table_of_faults.fault_trials import FaultRunner
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 MEMBER = "scope: shop\nname: db1\nbootstrap:\n  dcs:\n    ttl: 40\n    loop_wait: 10\n"

@@ -14,7 +14,7 @@ from capray.addons.configs.advice.checked_lines import checked_lines
 from capray.addons.configs.advice.find_fix import candidate_fixes
 from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_trials import FaultRunner
+from capray.addons.configs.table_of_faults.fault_trials import FaultRunner
 from capray.measures.findings import findings_of
 from capray.policies import POLICIES
 

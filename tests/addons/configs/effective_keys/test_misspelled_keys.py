@@ -4,7 +4,7 @@ import pytest
 from support.config_samples import bitnami, compose, container, read, resource, strimzi
 
 from capray.addons.configs.advice.checked_lines import checked_lines
-from capray.addons.configs.requirements import why_requirements_cannot_pass
+from capray.addons.configs.table_of_faults.requirements import why_requirements_cannot_pass
 
 PATRONI = {"patroni.yml": "scope: a\nbootstrap: {dcs: {ttl: 30, KEY: true}}"}
 BROKER = {"server.properties": "broker.id=1\ndefault.replication.factor=3\nKEY=2\n"}

@@ -10,7 +10,7 @@ from support.config_samples import SAMPLES, bitnami, resource, services, strimzi
 import capray
 from capray.addons.configs.advice.checked_lines import IN_WORDS, checked_lines
 from capray.addons.configs.advice.find_fix import candidate_fixes
-from capray.addons.configs.fault_trials import FaultRunner
+from capray.addons.configs.table_of_faults.fault_trials import FaultRunner
 from capray.errors import InputError
 
 

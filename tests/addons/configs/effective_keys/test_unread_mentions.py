@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from support.config_samples import bitnami, resource, services
 
 import capray
-from capray.addons.configs.parsing.comments import without_comments
-from capray.addons.configs.reading.mentions import find_mentions
+from capray.addons.configs.effective_keys.mentions import find_mentions
+from capray.addons.configs.file_formats.comments import without_comments
 from capray.errors import InputError
 
 SECRET = "hunter2-Zq81xK"

@@ -15,7 +15,7 @@ import pytest
 
 import capray
 from capray.addons.configs.advice.checked_lines import checked_lines
-from capray.addons.configs.parsing.loader import Loader
+from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.databases.mysql.config_syntax import parse_options
 from capray.addons.databases.redis.advice import FENCED
 from capray.errors import InputError, duration_us

@@ -6,18 +6,22 @@ import pytest
 
 import capray
 from capray.addons.choose.constraints import parse_constraint
-from capray.addons.configs import describe
 from capray.addons.configs.advice.find_fix import Fix, candidate_fixes, is_improvement
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, build_fault_table
-from capray.addons.configs.fault_trials import (
+from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults.fault_table import FaultTable, build_fault_table
+from capray.addons.configs.table_of_faults.fault_trials import (
     FaultRow,
     FaultRunner,
     measure_fault_trial,
     with_worst_lengths,
 )
-from capray.addons.configs.requirements import accept_unmodelled_keys
-from capray.addons.configs.usual_faults import UsualFault, planned_faults, usual_faults
+from capray.addons.configs.table_of_faults.requirements import accept_unmodelled_keys
+from capray.addons.configs.table_of_faults.usual_faults import (
+    UsualFault,
+    planned_faults,
+    usual_faults,
+)
 from capray.common.theme import format_duration
 from capray.errors import InputWarning, TrialsFailed
 from capray.ray_actors.engines.engine import Engine, EngineConfig
@@ -59,9 +63,11 @@ def summary(table: FaultTable) -> str:
 @pytest.fixture
 def simulate(monkeypatch):
     """Return a function that builds a table from one seed of the faults with the given words."""
-    monkeypatch.setattr("capray.addons.configs.fault_table.seed_count", lambda nodes: 1)
+    monkeypatch.setattr(
+        "capray.addons.configs.table_of_faults.fault_table.seed_count", lambda nodes: 1
+    )
     monkeypatch.setattr("capray.ray_actors.engines.process_pool.run_in_process_pool", run_local)
-    monkeypatch.setattr("capray.addons.configs.usual_faults.AFTER_DETECTION_US", 0)
+    monkeypatch.setattr("capray.addons.configs.table_of_faults.usual_faults.AFTER_DETECTION_US", 0)
 
     def build(
         policy: str, settings: dict, *endings: str, length_s: int = 8, with_advice: bool = False
@@ -70,12 +76,15 @@ def simulate(monkeypatch):
             return [fault for fault in usual_faults(*arguments) if fault.name.endswith(endings)]
 
         monkeypatch.setattr(
-            "capray.addons.configs.usual_faults.USUAL_LENGTH_US", length_s * SECOND_US
+            "capray.addons.configs.table_of_faults.usual_faults.USUAL_LENGTH_US",
+            length_s * SECOND_US,
         )
-        monkeypatch.setattr("capray.addons.configs.usual_faults.MAX_LENGTH_US", 0)
-        monkeypatch.setattr("capray.addons.configs.fault_table.usual_faults", selected)
+        monkeypatch.setattr("capray.addons.configs.table_of_faults.usual_faults.MAX_LENGTH_US", 0)
         monkeypatch.setattr(
-            "capray.addons.configs.fault_table.planned_faults",
+            "capray.addons.configs.table_of_faults.fault_table.usual_faults", selected
+        )
+        monkeypatch.setattr(
+            "capray.addons.configs.table_of_faults.fault_table.planned_faults",
             lambda *given: [one for one in planned_faults(*given) if one.name.endswith(endings)],
         )
         config = ClusterConfig(policy=policy, nodes=3, settings=settings)

@@ -9,10 +9,10 @@ from support.command_line import run_cli
 
 import capray
 from capray.addons.choose.question import TuningQuestion
-from capray.addons.configs.worst_cases import count_needed_keys, preview_faults
+from capray.addons.configs.table_of_faults.worst_cases import count_needed_keys, preview_faults
 from capray.commands.choose import _with_enough_keys
-from capray.commands.support.config_options import sweep_from_config
-from capray.commands.support.trial_options import FaultOptions, trial_from_options
+from capray.commands.support.trials.config_options import sweep_from_config
+from capray.commands.support.trials.trial_options import FaultOptions, trial_from_options
 from capray.scenario.scenario import from_dict
 
 BROKER = "process.roles=broker,controller\ndefault.replication.factor=3\nmin.insync.replicas=2\n"

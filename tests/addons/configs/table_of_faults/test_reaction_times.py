@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pytest
 
 import capray
-from capray.addons.configs.fault_length import READS
+from capray.addons.configs.table_of_faults.fault_length import READS
 from capray.policies import POLICIES, load
 from capray.policies.profiles import profile_of
 from capray.record.record import Record

@@ -6,7 +6,7 @@ import pytest
 
 from capray import simulate
 from capray.addons.configs.products import formats
-from capray.addons.configs.read_routing import describe_read_routing
+from capray.addons.configs.table_of_faults.read_routing import describe_read_routing
 from capray.scenario.scenario import from_dict
 
 REPLICATED = [policy for policy in formats() if policy != "rdbms"]

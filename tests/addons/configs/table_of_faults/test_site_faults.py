@@ -10,11 +10,15 @@ from support.command_line import run_cli
 
 import capray
 from capray.addons.choose.constraints import parse_constraint
-from capray.addons.configs import describe, fault_table
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import FaultTable, build_fault_table, plan_fault_rows
-from capray.addons.configs.fault_trials import measure_fault_trial
-from capray.addons.configs.usual_faults import site_faults, usual_faults
+from capray.addons.configs.table_of_faults import describe, fault_table
+from capray.addons.configs.table_of_faults.fault_table import (
+    FaultTable,
+    build_fault_table,
+    plan_fault_rows,
+)
+from capray.addons.configs.table_of_faults.fault_trials import measure_fault_trial
+from capray.addons.configs.table_of_faults.usual_faults import site_faults, usual_faults
 from capray.errors import InputError
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.jobs.trial_jobs import run_local
@@ -47,9 +51,13 @@ ANY_FAILOVER = [parse_constraint("write_outage<=1h")]
 def simulate(monkeypatch):
     """Return a function that builds the rows with the given endings, from faults of 20 s."""
     monkeypatch.setattr("capray.ray_actors.engines.process_pool.run_in_process_pool", run_local)
-    monkeypatch.setattr("capray.addons.configs.usual_faults.START_US", 4_000_000)
-    monkeypatch.setattr("capray.addons.configs.usual_faults.fault_length_us", lambda _: 20_000_000)
-    monkeypatch.setattr("capray.addons.configs.usual_faults.critical_lengths_us", lambda _: ())
+    monkeypatch.setattr("capray.addons.configs.table_of_faults.usual_faults.START_US", 4_000_000)
+    monkeypatch.setattr(
+        "capray.addons.configs.table_of_faults.usual_faults.fault_length_us", lambda _: 20_000_000
+    )
+    monkeypatch.setattr(
+        "capray.addons.configs.table_of_faults.usual_faults.critical_lengths_us", lambda _: ()
+    )
     monkeypatch.setattr(fault_table, "seed_count", lambda nodes: 1)
     monkeypatch.setattr(fault_table, "planned_faults", lambda *_: [])
 

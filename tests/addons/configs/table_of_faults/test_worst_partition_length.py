@@ -7,8 +7,8 @@ import os
 import pytest
 
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.fault_table import plan_fault_rows, seed_count
-from capray.addons.configs.fault_trials import FaultRow, with_worst_lengths
+from capray.addons.configs.table_of_faults.fault_table import plan_fault_rows, seed_count
+from capray.addons.configs.table_of_faults.fault_trials import FaultRow, with_worst_lengths
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.replica import SECOND
 

@@ -14,9 +14,9 @@ from capray.addons.play.animation.select_compared_policies import build_session_
 from capray.addons.play.site.incidents import file_of
 from capray.addons.play.site.story_page import story_page
 from capray.addons.play.site.story_presentation import load_presentation
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
+from capray.explaining.trial.summary import describe_trial, summarize_trial
 from capray.measures.measure import measure
-from capray.plotting.prose.trial import describe_trial, summarize_trial
 from capray.scenario.stories.steps import format_step_line, read_step
 from capray.scenario.stories.story import read_story
 from capray.scenario.toml_format import read_toml

@@ -11,9 +11,9 @@ import pytest
 from capray.addons.play.animation.recorder import Animation
 from capray.addons.play.site.story_events import animations_of, list_story_events
 from capray.addons.play.site.story_presentation import presentation_from_dict
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
+from capray.explaining.trial.story_formatting import NarratedStory, print_story
 from capray.measures.measure import measure
-from capray.plotting.prose.story_formatting import NarratedStory, print_story
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 

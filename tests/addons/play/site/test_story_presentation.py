@@ -16,7 +16,7 @@ from capray.addons.play.site.story_page import story_page
 from capray.addons.play.site.story_presentation import StoryPresentation, load_presentation
 from capray.common.theme import ValueColours
 from capray.errors import InputError
-from capray.plotting.figures.files import AS_IT_IS, _for_kaleido
+from capray.plotting.export.files import AS_IT_IS, _for_kaleido
 from capray.scenario.toml_format import read_toml
 
 

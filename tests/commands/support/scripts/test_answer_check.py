@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import capray
-from capray.commands.support import answer_check
+from capray.commands.support.scripts import answer_check
 
 STORED = Path("results/mine/script-answer.json")
 

@@ -3,7 +3,7 @@
 import pytest
 from generators.doc_pages import PAGES, code_blocks
 
-from capray.commands.support.experiment_script_cli import (
+from capray.commands.support.scripts.experiment_script_cli import (
     apply_script_options,
     engine_config_from_args,
     parser,

@@ -11,8 +11,8 @@ import pytest
 from msgspec.structs import replace
 
 import capray
-from capray.commands.support import experiment_script_cli
-from capray.commands.support.script_runner import parse_study_options
+from capray.commands.support.scripts import experiment_script_cli
+from capray.commands.support.scripts.script_runner import parse_study_options
 from capray.errors import InputError, InputWarning
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.study_framework import scripts

@@ -15,7 +15,7 @@ from support.command_line import run_cli
 
 from capray import Results, Study, run_sweep_script
 from capray.commands import sweep_progress_and_report
-from capray.commands.support import script_runner
+from capray.commands.support.scripts import script_runner
 from capray.sweep.grid import sweep_from_dict
 
 KINDS = ("function", "study", "file")

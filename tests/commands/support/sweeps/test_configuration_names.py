@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from capray import Grid, Sweep, Variant
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
-from capray.commands.support.sweep_axes import SweepAxes, sweep_over_axes
-from capray.commands.support.sweep_changes import SweepChanges, apply_sweep_changes
+from capray.commands.support.sweeps.sweep_axes import SweepAxes, sweep_over_axes
+from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
 
 
 def built_in(policy):

@@ -15,8 +15,8 @@ from generators.chromium import CHROMIUM, open_browser
 from msgspec.structs import replace
 
 from capray.commands.compare import compare_directories
-from capray.commands.support.live_page import WAIT_S, LivePage
-from capray.commands.support.live_page_process import (
+from capray.commands.support.sweeps.live_page import WAIT_S, LivePage
+from capray.commands.support.sweeps.live_page_process import (
     LivePageRenderer,
     mark_page_as_stopped,
     status_words,
@@ -70,11 +70,11 @@ def status_of(page: Path) -> str:
 def test_preview_trials_are_skipped_if_there_are_too_many_configurations(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 1)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page_process.MOST_AHEAD", 1)
     drawer = LivePageRenderer(half)
     drawer.run_ahead()
     assert not drawer.rows
-    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_AHEAD", 2)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page_process.MOST_AHEAD", 2)
     drawer.run_ahead()
     assert len(drawer.rows) == 2
 
@@ -123,7 +123,7 @@ def test_final_page_equals_the_static_report_and_stops_refreshing(
 @pytest.mark.extended
 def test_page_reports_a_stopped_sweep_if_the_sweep_process_exits_early(half: Path) -> None:
     where = json.dumps({"done": 4, "total": 8, "failed": 0}) + "\n"
-    command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
+    command = [sys.executable, "-m", "capray.commands.support.sweeps.live_page_process", str(half)]
     subprocess.run(command, input=where.encode(), check=True, timeout=120)
     page = half / "report.html"
     assert "4 of 8 trials: the sweep was stopped" in status_of(page)
@@ -139,7 +139,12 @@ def test_final_page_is_written_only_after_the_sweep_has_finished(
     wanted, complete = page.read_text(), manifest.read_text()
     manifest.write_text(json.dumps({**json.loads(complete), "digest": "", "trials": 0}))
     page.unlink()
-    command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(page.parent)]
+    command = [
+        sys.executable,
+        "-m",
+        "capray.commands.support.sweeps.live_page_process",
+        str(page.parent),
+    ]
     with subprocess.Popen(command, stdin=subprocess.PIPE) as drawing:
         assert drawing.stdin is not None
         drawing.stdin.write(b'{"complete": true}\n')
@@ -157,7 +162,7 @@ def test_final_page_is_written_only_after_the_sweep_has_finished(
 @pytest.mark.extended
 def test_sweep_that_exits_before_writing_its_table_is_reported_as_stopped(half: Path) -> None:
     lines = b'{"done": 4, "total": 4, "failed": 0}\n{"complete": true}\n'
-    command = [sys.executable, "-m", "capray.commands.support.live_page_process", str(half)]
+    command = [sys.executable, "-m", "capray.commands.support.sweeps.live_page_process", str(half)]
     subprocess.run(command, input=lines, check=True, timeout=120)
     assert "4 of 4 trials: the sweep was stopped" in status_of(half / "report.html")
 
@@ -179,7 +184,7 @@ def test_resumed_sweep_records_its_command_in_the_manifest_before_completing(
 def test_a_longer_sweep_leaves_its_final_page_to_the_renderer_process(
     whole: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page.WAIT_S", 0)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page.WAIT_S", 0)
     page = LivePage(shutil.copytree(whole, tmp_path / "again"))
     page.path.unlink()
     page.begin()
@@ -192,7 +197,9 @@ def test_a_longer_sweep_leaves_its_final_page_to_the_renderer_process(
 def test_very_short_sweep_starts_no_renderer_process(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page.WAIT_S", WAIT_S)  # See conftest.py.
+    monkeypatch.setattr(
+        "capray.commands.support.sweeps.live_page.WAIT_S", WAIT_S
+    )  # See conftest.py.
     page = LivePage(half)
     page.begin()
     assert page.end(whole=True) is False and page.drawer is None
@@ -207,7 +214,7 @@ def test_status_line_counts_failed_trials_and_escapes_html() -> None:
 def test_slow_preview_trials_are_shown_as_they_finish(
     half: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page_process.FIRST_S", 0.0)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page_process.FIRST_S", 0.0)
     drawer, there = LivePageRenderer(half), []
     drawer.run_ahead(lambda: there.append(len(drawer.rows)))
     assert there == [1] and len(drawer.rows) == 2
@@ -231,7 +238,7 @@ def test_comparison_report_is_written_to_a_directory_or_an_html_file(
 def test_a_large_sweep_draws_its_figure_before_any_trial_is_simulated_again(
     half: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_POINTS", 3)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page_process.MOST_POINTS", 3)
     renderer = LivePageRenderer(shutil.copytree(half, tmp_path / "large"))
     renderer.run_ahead()
     renderer.look()
@@ -245,7 +252,7 @@ def test_a_large_sweep_draws_its_figure_before_any_trial_is_simulated_again(
 def test_the_live_report_survives_a_sweep_whose_first_trial_is_slow(
     half: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page_process.MOST_POINTS", 3)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page_process.MOST_POINTS", 3)
     directory = shutil.copytree(half, tmp_path / "large", ignore=shutil.ignore_patterns("*.html"))
     trials = (directory / "trials.jsonl").rename(tmp_path / "later.jsonl")
     renderer = LivePageRenderer(directory)
@@ -281,7 +288,7 @@ def test_the_curves_are_complete_before_a_configuration_with_one_point_has_run(
 def test_an_open_report_soon_shows_new_points_even_if_rendering_is_slow(
     half: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capray.commands.support.live_page_process.OFTEN_S", 1.0)
+    monkeypatch.setattr("capray.commands.support.sweeps.live_page_process.OFTEN_S", 1.0)
     renderer = LivePageRenderer(shutil.copytree(half, tmp_path / "open"))
     renderer.run_ahead()
     renderer.cost_s = 10.0

@@ -7,7 +7,7 @@ from itertools import product
 import pytest
 
 from capray.commands import sweep_command
-from capray.commands.support.sweep_axes import parse_sweep_axes
+from capray.commands.support.sweeps.sweep_axes import parse_sweep_axes
 from capray.errors import InputError
 from capray.sweep.grid import build_trial_scenario, points
 

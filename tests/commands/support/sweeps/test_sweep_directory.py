@@ -7,11 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from capray import Grid, Sweep, Variant
-from capray.commands.support.sweep_directory import SweepRequest, place_sweep
-from capray.commands.support.sweep_options import resolve_name_and_directory
-from capray.ray_actors.user_files.private_inputs import script_options_as_inputs
+from capray.commands.support.sweeps.sweep_directory import SweepRequest, place_sweep
+from capray.commands.support.sweeps.sweep_options import resolve_name_and_directory
 from capray.sweep.results import ResultsWriter
 from capray.sweep.run import build_sweep_manifest
+from capray.user_files.private_inputs import script_options_as_inputs
 
 VARIANTS = [Variant(label=name, policy=name) for name in ("abd", "etcd")]
 SWEEP = Sweep(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from capray.commands.support.sweep_settings import apply_set_options, parse_grid_options
+from capray.commands.support.sweeps.sweep_settings import apply_set_options, parse_grid_options
 from capray.errors import InputError, InputWarning
 from capray.sweep.grid import (
     Grid,

@@ -12,11 +12,11 @@ import pytest
 from generators.doc_pages import code_blocks
 from support.command_line import run_cli
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
 from capray.errors import InputError
+from capray.explaining.trial.story_formatting import format_node_values
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.plotting.prose.story_formatting import format_node_values
 from capray.record.record import Record
 from capray.scenario.stories.steps import FORMS, format_step_line, read_step, read_steps
 from capray.scenario.stories.story import (
@@ -32,7 +32,7 @@ from capray.simulation.windowed import simulate_in_windows
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[4]
 BICYCLE = """
 story = "Two shops sell one bicycle"
 policy = "cassandra"

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
+from capray.explaining.trial.story_formatting import NarratedStory
 from capray.measures.measure import measure
-from capray.plotting.prose.story_formatting import NarratedStory
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from capray.commands.terminal.single_trial_table import LINES, WIDTH
-from capray.commands.terminal.trial_summary import print_trial_summary
+from capray.commands.terminal.run_output.single_trial_table import LINES, WIDTH
+from capray.commands.terminal.run_output.trial_summary import print_trial_summary
 from capray.measures.measure import measure
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from capray.commands.support.narrate_story import narrate_story
+from capray.commands.support.trials.narrate_story import narrate_story
+from capray.explaining.trial.faults import describe_trial_faults
 from capray.measures.measure import measure
-from capray.plotting.prose.trial_faults import describe_trial_faults
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 

@@ -13,11 +13,11 @@ from support.command_line import run_cli
 
 from capray.addons.choose.constraints import parse_constraint
 from capray.addons.why.bad_outcomes import ENDS, count_requests_to_failed_nodes
-from capray.commands.terminal.trial_text import list_key_metrics
+from capray.commands.terminal.run_output.trial_text import list_key_metrics
+from capray.explaining.trial.headline import describe_trial_outcome
+from capray.explaining.trial.summary import summarize_trial
 from capray.measures.measure import measure
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.plotting.prose.trial import summarize_trial
-from capray.plotting.prose.trial_headline import describe_trial_outcome
 from capray.record.record import Record
 from capray.record.stored_records import load_record
 from capray.scenario.scenario import from_dict

@@ -10,9 +10,9 @@ import pytest
 from generators.doc_pages import ROOT
 
 import capray
+from capray.plotting.curves.trade_off.path_layout import lay_out_plots
 from capray.plotting.curves_file import load_curves
-from capray.plotting.figures.for_print import build_print_figures
-from capray.plotting.figures.path_layout import lay_out_plots
+from capray.plotting.export.for_print import build_print_figures
 
 X = "stale_read_fraction_during"
 STALE, AVAILABLE = "stale_share_ordered_during", "availability_during"

@@ -1,7 +1,7 @@
 """Draw a table that compares candidate settings and says what each of them gives up.
 
 Each candidate has one row. If the trials had a partition, the row shows the dots of
-`headline_dots.py`. Every other metric is a number with a bar, which is orange if the metric counts
+`plotting/headline_figure/dots.py`. Every other metric is a number with a bar, which is orange if the metric counts
 anomalies.
 """
 
@@ -12,9 +12,9 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from capray.common.theme import LIGHT, make_units_nonbreaking, percent
-from capray.plotting.data.summary_by_database import DatabaseSummary, PartitionSummary
-from capray.plotting.figures.static.canvas import Drawing
-from capray.plotting.figures.static.headline_dots import NARROW, DotsDrawing
+from capray.plotting.drawing.canvas import Drawing
+from capray.plotting.headline_figure.dots import NARROW, DotsDrawing
+from capray.plotting.headline_figure.summary_by_database import DatabaseSummary, PartitionSummary
 
 WIDE, PHONE = 1100, 372  # pixels
 NAMED, FITS = 306, 27  # pixels for a name, and the characters that fit at the normal font size

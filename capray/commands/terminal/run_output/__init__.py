@@ -1,0 +1,1 @@
+"""Format what `capray run` prints for one trial, several seeds or a story."""

@@ -1,0 +1,1 @@
+"""Explain why a history violates a consistency level. Start with `linearizability.py`."""

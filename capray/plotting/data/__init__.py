@@ -1,1 +1,0 @@
-"""Compute the numbers that plots, reports and summaries show."""

@@ -1,0 +1,1 @@
+"""The figure that follows a partition over time. Start with `time_curves.py`."""

@@ -1,1 +1,0 @@
-"""Describe results in sentences. The terminal and the HTML reports use the same sentences."""

@@ -1,0 +1,1 @@
+"""The figures of one trial or history: its timeline, its messages and its violation."""

@@ -1,0 +1,1 @@
+"""How a Cassandra node coordinates reads, writes and lightweight transactions."""

@@ -1,0 +1,1 @@
+"""Kafka's controllers, which replicate the metadata with KRaft and choose the partitions' leaders."""

@@ -1,0 +1,1 @@
+"""The steps of `capray.sweep.run`: choosing seeds, completing result rows and showing progress."""
