@@ -74,6 +74,13 @@ class Doubt(Enum):
     NO_VERDICT = "the checker reached no verdict"
 
 
+class Limits(NamedTuple):
+    """The least and the most that a number can be. Both are equal if the number is exact."""
+
+    least: float
+    most: float
+
+
 class Reading(NamedTuple):
     """What one trial, or the trials of several seeds together, show about a metric.
 
@@ -116,6 +123,18 @@ class Reading(NamedTuple):
     def rank(self) -> float | None:
         """The key for sorting: `position`, or `NEVER` for something that never ended."""
         return NEVER if self.never_ended else self.position
+
+    @property
+    def limits(self) -> Limits:
+        """What the value can be, for comparing two trials. A limit that a user sets tests `high`.
+
+        Unlike `low` and `high`, an exact value is one point, and something that never ended may
+        have ended just after the trial.
+        """
+        if self.position is None:
+            return Limits((self.waited_us or 0) if self.never_ended else max(self.low, 0), math.inf)
+        least = self.low if self.kind is Kind.AT_MOST else self.position
+        return Limits(least, math.inf if self.kind is Kind.AT_LEAST else self.position)
 
     @property
     def reason(self) -> str:

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.common.vocabulary import metric_name
-from capray.measures.readings import IN_SENTENCE, NEVER, Kind, mark_bound, read
+from capray.measures.readings import IN_SENTENCE, NEVER, Kind, Reading, mark_bound, read, word
 
 SAME = 0.03  # Fractions of requests that differ by at most this much count as equal.
 # At or below NONE a side counts as unavailable, and at or above ALL as available.
@@ -78,6 +78,10 @@ class Criterion(NamedTuple):
             return f"an unknown value of {self._name}"
         return self._mark_in_phrase(self.gives_up(value, row), value, kind)
 
+    def describe_doubt(self, reading: Reading) -> str:
+        """Return a clause on a value that is only a bound, such as "lost_writes is at least 5"."""
+        return f"{self._name} is {word(reading, self.show, IN_SENTENCE)}"
+
     @property
     def _name(self) -> str:
         return metric_name(self.column).removesuffix("_us")
@@ -97,6 +101,25 @@ class Criterion(NamedTuple):
         if larger != NEVER and abs(one - other) <= max(self.slack, self.part * larger):
             return 0
         return self.better if one > other else -self.better
+
+    def is_unlimited(self, reading: Reading) -> bool:
+        """Return whether a harm has only a lower bound or is unknown, so that it can be any size."""
+        return self.better < 0 and reading.kind in (Kind.AT_LEAST, Kind.UNKNOWN)
+
+    def is_riskier(self, one: Reading, other: Reading) -> bool:
+        """Return whether only the first harm can be of any size, however small its number is."""
+        is_limited = other.position is not None and not self.is_unlimited(other)
+        return self.is_unlimited(one) and is_limited
+
+    def apart_at_worst(self, one: Reading, other: Reading) -> int | None:
+        """Return `apart` for the worst that the first value and the best that the second can be.
+
+        The result is None unless one of the two values is a bound.
+        """
+        if {one.kind, other.kind}.isdisjoint((Kind.AT_LEAST, Kind.AT_MOST)):
+            return None
+        ours, theirs = ((NEVER, NEVER) if it.never_ended else it.limits for it in (one, other))
+        return self.apart(ours[self.better < 0], theirs[self.better > 0])
 
 
 def _format_latency(us: float) -> str:

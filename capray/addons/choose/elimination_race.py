@@ -25,6 +25,7 @@ from capray.addons.choose.comparison_metrics import (
     wrong_answer_share,
 )
 from capray.common.plain_data import Row
+from capray.measures.readings import read
 from capray.sweep.stats import paired_difference
 
 # The total number of trials per candidate after each round. A sign test needs at least five.
@@ -59,10 +60,13 @@ class Standing(NamedTuple):
 def beats(one: Row, other: Row, counts: Sequence[Criterion]) -> bool:
     """Return whether the first trial is better on at least one criterion and worse on none.
 
-    The first trial does not win if it lacks a value that the other trial has.
+    The first trial does not win if it lacks a value that the other trial has, or has only a lower
+    bound of a harm whose limit the other trial knows.
     """
     values = [(count.value(one), count.value(other)) for count in counts]
     if any(ours is None and theirs is not None for ours, theirs in values):
+        return False
+    if any(it.is_riskier(read(one, it.column), read(other, it.column)) for it in counts):
         return False
     signs = [count.apart(*both) for count, both in zip(counts, values)]
     return min(signs, default=0) >= 0 and max(signs, default=0) > 0

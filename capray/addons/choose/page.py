@@ -16,6 +16,7 @@ from capray.addons.choose.comparison_metrics import (
     OTHERS,
     is_single_partition,
 )
+from capray.addons.choose.prose import word_no_better
 from capray.addons.choose.recommended_settings import ConfigSnippet, Recommendation, SettingRow
 from capray.addons.choose.settings_side_by_side import (
     MeasureBars,
@@ -62,7 +63,8 @@ def choice_page(answer: Recommendation, whole: Recommendation, trials: Candidate
     """Render the HTML report. `whole` is the same recommendation with all configurations in it."""
     grid = _build_grid(answer, trials)
     tradeoff = f'<p class="no"><b>{escape(answer.wish)}</b><br>{escape(answer.why)}</p>'
-    heads = [whole.named, *(" ".join(head).strip() for head in whole.heads), "no better than"]
+    no_better = word_no_better(all(line.is_proven for line in whole.lines))
+    heads = [whole.named, *(" ".join(head).strip() for head in whole.heads), no_better]
     rows = [
         [
             _with_small_line(line.name, _describe_trials(line)),

@@ -46,7 +46,8 @@ class RecommendationText:
         self.stores = len({candidate.policy for candidate in self.settings}) > 1
         self.advised = found.best[:1]
         advice = self._granted() if found.wishes else self._dilemma() or self._best()
-        self.advice = " ".join(filter(None, (advice, *self._describe_losses())))
+        notes = (*self._describe_losses(), self._describe_possible_gain())
+        self.advice = " ".join(filter(None, (advice, *notes)))
 
     def about(self) -> str:
         """Describe the compared databases, the cluster and the faults, without a final full
@@ -114,13 +115,11 @@ class RecommendationText:
                 for candidate in findings.best
                 if lacks[0] not in findings.lacks(candidate, findings.best)
             )
-            has = findings.lacks(second, [first])[0]
-            return self._describe_alternatives(
-                first,
-                self._describe_gain(first, has),
-                second,
-                self._describe_gain(second, lacks[0]),
-            )
+            behind = [it for it in findings.counts if findings.is_behind(second, first, it)]
+            proven = findings.lacks(second, [first])
+            if has := proven or behind:
+                does, other_does = map(self._describe_gain, (first, second), (has[0], lacks[0]))
+                return self._describe_alternatives(first, does, second, other_does, bool(proven))
         better = [
             count
             for count in sorted(findings.counts, key=lambda it: it not in (LOST, NO_WRITE))
@@ -129,11 +128,26 @@ class RecommendationText:
         if not better:
             advice = _capitalize(self._advice(first))
             return f"No configuration was significantly better than the others. {advice}."
-        does = dict.fromkeys(self._describe_gain(first, count) for count in better)
-        gains = " and ".join(list(does)[:MOST_GAINS])
+        phrases = dict.fromkeys(self._describe_gain(first, count) for count in better)
+        gains = " and ".join(list(phrases)[:MOST_GAINS])
         return f"{_capitalize(self._advice(first))}. With that, {self._subject(first)} {gains}."
 
-    def _describe_alternatives(self, first: int, does: str, second: int, other_does: str) -> str:
+    def _describe_possible_gain(self) -> str:
+        """Name a candidate that was not advised although a bound lets it look better, or return ""."""
+        findings, first = self.found, self.advised[0]
+        for other in findings.left:
+            is_eligible = other not in self.advised and findings.grants(other)
+            if is_eligible and (counts := findings.may_gain(other, first)):
+                doubt = counts[0].describe_doubt(findings.reading(other, counts[0]))
+                return (
+                    f"If you {self._advice(other)} instead, {doubt}, and the trials do not show "
+                    "whether that is better."
+                )
+        return ""
+
+    def _describe_alternatives(
+        self, first: int, does: str, second: int, other_does: str, is_proven: bool = True
+    ) -> str:
         """Present two candidates as alternatives, each with its benefit, and set `advised`."""
         self.advised = [first, second]
         both = [self.settings[candidate] for candidate in self.advised]
@@ -149,7 +163,7 @@ class RecommendationText:
         return (
             f"If you {ours}, {self._subject(first)} {does}. "
             f"If you {other} instead, {self._subject(second)} {other_does}. "
-            "No configuration that was tried does both."
+            f"No configuration that was tried {'does' if is_proven else 'is known to do'} both."
         )
 
     def _dilemma(self) -> str:
@@ -314,7 +328,8 @@ class RecommendationText:
                 for end in (first, second):
                     if findings.instead_of(middle) == end and apart == ["nodes"]:
                         fewer = self.settings[end].moved["nodes"]
-                        return f"{moved['nodes']} nodes are no better than {fewer}."
+                        verdict = word_no_better(findings.is_surely_as_good(end, middle))
+                        return f"{moved['nodes']} nodes are {verdict} {fewer}."
         return ""
 
     def impossible(self) -> tuple[str, str]:
@@ -340,6 +355,11 @@ class RecommendationText:
             for candidate in findings.best
         )
         return (WAIT_WISH, WAIT_WHY) if all(beaten) else ("", "")
+
+
+def word_no_better(is_proven: bool) -> str:
+    """Return the words that compare a configuration with the one that is preferred to it."""
+    return "no better than" if is_proven else "not known to be better than"
 
 
 def format_setting_values(setting: Candidate, names: Sequence[str]) -> str:

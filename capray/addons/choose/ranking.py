@@ -3,6 +3,10 @@
 The best candidates form the Pareto front of those that the race did not eliminate: by the means
 over all trials, no other such candidate is at least as good on every criterion and significantly
 better on one. If some candidates meet the user's requirements, only those are considered.
+
+A lower bound of a harm promises nothing. A candidate with such a bound therefore never replaces one
+whose harm has a limit, and is listed after it. A candidate is called better only if that holds for
+every value that the bounds allow.
 """
 
 from __future__ import annotations
@@ -18,7 +22,7 @@ from capray.addons.choose.trials import CandidateTrials
 from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.measures.readings import NEVER
+from capray.measures.readings import NEVER, Reading
 from capray.sweep.stats import paired_difference, summarize_metric
 
 
@@ -51,11 +55,46 @@ class Findings:
         self.others = sorted(self.than, key=self.place)
         self.seed = trials.typical_seed(self.best)
 
-    def place(self, one: int) -> tuple[float, float]:
-        return ranking_key(self.trials.rows[one])
+    def place(self, one: int) -> tuple[int, float, float]:
+        """Return the key that sorts candidates, in which each harm without a limit counts first."""
+        unlimited = sum(count.is_unlimited(self.reading(one, count)) for count in self.counts)
+        return unlimited, *ranking_key(self.trials.rows[one])
+
+    def reading(self, one: int, count: Criterion) -> Reading:
+        """Return what a candidate's trials show about the mean of a criterion."""
+        return self.summaries[one][count.column].reading
 
     def apart(self, one: int, other: int, count: Criterion) -> int:
-        """Return 1 if the first candidate is significantly better, -1 if worse, and otherwise 0."""
+        """Return 1 if the first candidate is significantly better, -1 if worse, and otherwise 0.
+
+        The result is also 0 if a bound leaves open which candidate is better.
+        """
+        sign = self._apart_by_numbers(one, other, count)
+        winner, loser = (one, other) if sign > 0 else (other, one)
+        return sign if self._apart_at_worst(winner, loser, count) in (None, 1) else 0
+
+    def _apart_at_worst(self, one: int, other: int, count: Criterion) -> int | None:
+        return count.apart_at_worst(self.reading(one, count), self.reading(other, count))
+
+    def is_surely_as_good(self, one: int, other: int) -> bool:
+        """Return whether no bound leaves room for `other` to be better than the preferred `one`."""
+        return all(self._apart_at_worst(one, other, count) != -1 for count in self.counts)
+
+    def is_behind(self, one: int, other: int, count: Criterion) -> bool:
+        """Return whether a candidate has the worse number, or alone has no limit for a harm."""
+        is_riskier = count.is_riskier(self.reading(one, count), self.reading(other, count))
+        return is_riskier or self._apart_by_numbers(one, other, count) < 0
+
+    def may_gain(self, one: int, other: int) -> list[Criterion]:
+        """Return the criteria on which a candidate looks better than `other` only by a bound."""
+        return [
+            count
+            for count in self.counts
+            if self._apart_by_numbers(one, other, count) > self.apart(one, other, count) >= 0
+        ]
+
+    def _apart_by_numbers(self, one: int, other: int, count: Criterion) -> int:
+        """Return `apart` as if every bound were an exact value."""
         if (one, other, count.column) not in self.known:
             sign = count.apart(self.means[one][count.column], self.means[other][count.column])
             sure = sign and self._are_apart(one, other, count)
@@ -80,14 +119,14 @@ class Findings:
         return never[0] != never[1] or paired_difference(ours, theirs).apart is not False
 
     def _as_good(self, candidate: int, other: int) -> bool:
-        """Return whether a candidate is known to be no worse than `other` on every criterion.
+        """Return whether a candidate is behind `other` on no criterion.
 
         The answer is False if a criterion's metric is missing from a larger fraction of the
         candidate's trials than of the trials of `other`.
         """
         ours, theirs = self.summaries[candidate], self.summaries[other]
         return all(
-            self.apart(candidate, other, count) >= 0
+            not self.is_behind(candidate, other, count)
             and ours[count.column].trials * theirs[count.column].total
             >= theirs[count.column].trials * ours[count.column].total
             for count in self.counts
@@ -136,13 +175,25 @@ class Findings:
             if any(self.apart(other, one, count) > 0 for other in among)
         ]
 
+    def costs(self, one: int) -> list[Criterion]:
+        """Return the criteria on which a candidate is behind some remaining candidate."""
+        return [
+            count
+            for count in self.counts
+            if any(self.is_behind(one, other, count) for other in self.left)
+        ]
+
     def tells(self, count: Criterion, lines: Sequence[int]) -> bool:
         """Return whether the candidates in `lines` differ significantly on a criterion.
 
         A single candidate is compared with all other candidates.
         """
         others = lines if len(lines) > 1 else range(len(self.means))
-        return any(self.apart(candidate, other, count) for candidate in lines for other in others)
+        return any(
+            self.is_behind(candidate, other, count) or self.is_behind(other, candidate, count)
+            for candidate in lines
+            for other in others
+        )
 
     def same_as(self, one: int) -> list[int]:
         """Return the candidates that were not recommended although they did as well as `one`."""

@@ -57,6 +57,7 @@ class SettingRow(NamedTuple):
         runs: The number of trials that the candidate had.
         than: The name of the preferred configuration, or "" if this one is recommended.
         left_out: Sentences that say which of the candidate's means leave out trials, or "".
+        is_proven: False if a bound leaves open whether this configuration is better than `than`.
     """
 
     number: int
@@ -69,6 +70,7 @@ class SettingRow(NamedTuple):
     runs: int
     than: str
     left_out: str = ""
+    is_proven: bool = True
 
 
 class ConfigSnippet(NamedTuple):
@@ -289,6 +291,7 @@ class _Table:
             runs=len(self.trials.rows[candidate]),
             than="" if than == candidate else self.names[than],
             left_out=findings.describe_left_out(candidate),
+            is_proven=than == candidate or findings.is_surely_as_good(than, candidate),
         )
 
     def _range(self, candidate: int, count: Criterion) -> str:
@@ -307,10 +310,10 @@ class _Table:
         )
 
     def _gives_up(self, candidate: int) -> str:
-        """Describe a candidate's values on the criteria where a remaining candidate is better, and
+        """Describe a candidate's values on the criteria where it is behind a remaining candidate, and
         the writes that it lost.
         """
-        row, lacks = self.found.row(candidate), self.found.lacks(candidate, self.found.left)
+        row, lacks = self.found.row(candidate), self.found.costs(candidate)
         lacks += [
             count
             for count in self.counts

@@ -42,6 +42,35 @@ def answered(question: TuningQuestion, runs: Runs) -> Recommendation:
     return build_recommendation(*raced(question, runs))
 
 
+def with_losses(lower_bound: int, other: int, is_exact: bool = True) -> Recommendation:
+    """Compare down_after=2s, whose loss is a lower bound, with 5s, whose loss is larger."""
+    rows = {
+        "2s": candidate_row(0.9, lost=lower_bound, loss_reaches_start=True),
+        "5s": candidate_row(0.9, lost=other, loss_reaches_start=not is_exact),
+    }
+    return answered(ask("redis", move=("down_after=2s,5s",)), lambda own: rows[own["down_after"]])
+
+
+def test_a_lower_bound_of_a_loss_is_not_recommended_over_an_exact_loss():
+    answer = with_losses(100, 120)
+    assert [(line.name, line.than) for line in answer.lines] == [("5s", ""), ("2s", "")]
+    assert answer.advised[0].moved == {"down_after": "5s"}
+    assert (
+        "down_after=2s instead, lost_writes is at least 100, and the trials do not" in answer.said
+    )
+
+
+def test_an_exact_loss_beats_a_lower_bound_that_is_no_smaller():
+    _, worse = with_losses(120, 120).lines
+    assert (worse.name, worse.than, worse.is_proven) == ("2s", "5s", True)
+
+
+def test_two_lower_bounds_do_not_prove_which_loss_is_larger():
+    answer = with_losses(100, 200, is_exact=False)
+    assert "No configuration was significantly better" in answer.said
+    assert not answer.lines[1].is_proven
+
+
 def test_recommendation_names_the_setting_that_meets_the_requirement():
     def runs(own: Mapping[str, str]) -> dict[str, Any]:
         quick = own["reconnect_attempts"] == "3"
