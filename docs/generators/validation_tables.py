@@ -15,7 +15,6 @@ from capray.sweep.study_framework.scripts import load_script
 from generators.doc_pages import ROOT, markdown_table
 from generators.stored_real_trials import (
     describe_tradeoff_agreement,
-    tabulate_further_disagreements,
     tabulate_real_tradeoff,
 )
 
@@ -89,7 +88,7 @@ def count_missed_goals() -> str:
 
 
 def describe_verdict() -> str:
-    """Return the validation's opening paragraph, which the index of the results copies."""
+    """Return the validation's opening paragraph."""
     goals = f"Under random faults, the models missed {count_missed_goals()} accuracy goals."
     return _paragraph(f"{describe_tradeoff_agreement()} {goals}")
 
@@ -154,7 +153,6 @@ def tabulate_real_cluster_sizes() -> str:
 
 TABLES = {
     "trade-off on real servers": tabulate_real_tradeoff,
-    "further disagreements": tabulate_further_disagreements,
     "cluster sizes on real servers": tabulate_real_cluster_sizes,
     "planned restarts on real servers": tabulate_planned_restarts,
     "verdict": describe_verdict,
