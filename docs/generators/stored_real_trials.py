@@ -104,19 +104,20 @@ def describe_tradeoff_agreement() -> str:
 
 
 def tabulate_real_tradeoff() -> str:
-    """Return each real trial of cap_tradeoff.py beside the range of its point's simulated trials."""
+    """Return each real trial of cap_tradeoff.py that disagrees with its point's simulated trials."""
     rows = _compare_script_trials()
     rows.sort(key=lambda it: (it.trial["label"], it.trial["nodes"], it.trial["duration_us"]))
-    body = [
-        (
-            _name_trial(row),
-            str(row["nodes"]),
-            format_duration(row["duration_us"]),
-            *(_format_metric(metrics.get(column)) for column in TRADEOFF_TITLES),
-        )
-        for row, metrics in rows
-    ]
-    heads = ("Configuration", "Nodes", "Partition", *TRADEOFF_TITLES.values())
+    body = []
+    for row, metrics in rows:
+        differing = [
+            (TRADEOFF_TITLES[column], *_format_values(metric))
+            for column, metric in metrics.items()
+            if metric.is_outside
+        ]
+        if differing:
+            point = _name_trial(row), str(row["nodes"]), format_duration(row["duration_us"])
+            body.append((*point, *map("<br>".join, zip(*differing, strict=True))))
+    heads = ("Configuration", "Nodes", "Partition", "Metric", "Real", "Simulated")
     return f"{name_real_servers([row.trial for row in rows])}\n\n{markdown_table(heads, body)}"
 
 
@@ -145,14 +146,6 @@ def _name_trial(row: Row) -> str:
     """Name a trial's configuration as the figures do, with a dagger if the machine was too busy."""
     name = str(row.get("name") or row["label"])
     return f"{name} \N{DAGGER}" if row["machine_busy"] else name
-
-
-def _format_metric(metric: ComparedMetric | None) -> str:
-    """Return a real value, in bold if it disagrees, above the simulated range."""
-    if metric is None or metric.real is None:
-        return "unknown"
-    real, simulated = _format_values(metric)
-    return f"{f'**{real}**' if metric.is_outside else real}<br><sub>{simulated}</sub>"
 
 
 def _format_values(metric: ComparedMetric) -> tuple[str, str]:

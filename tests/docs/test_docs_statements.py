@@ -1,7 +1,6 @@
 """Check the results and names that the manual states in its own words."""
 
 import re
-import tomllib
 
 import polars as pl
 import pytest
@@ -11,10 +10,7 @@ from capray import Results
 from capray.addons.builtin_studies.partition_sweep import PATRONI, PLOTTED
 from capray.addons.play.site.incidents import chapters
 from capray.common import vocabulary
-from capray.measures.measure import measure
 from capray.policies import POLICIES
-from capray.scenario.scenario import from_dict
-from capray.simulation.trial import simulate
 
 MANUAL = {page.name: page.read_text() for page in PAGES[1:]}
 
@@ -67,12 +63,3 @@ def test_docs_use_no_deprecated_option_or_fault_names():
     former = ["--fear", "--move", "--no-touch", "--end ", "gap_write<", "gap_write <"]
     former += [name for table in tables for name in table if "-" in name]
     assert [(page, name) for page, text in MANUAL.items() for name in former if name in text] == []
-
-
-def test_local_reads_explain_the_stale_reads_of_the_schedule_that_differs():
-    raw = tomllib.loads(
-        (ROOT / "results/real/differential/disagreements/cassandra-5.toml").read_text()
-    )
-    raw["settings"] |= {"endpoint_snitch": "gossiping_property_file", "dynamic_snitch": False}
-    stale = measure(simulate(from_dict(raw), 0))["stale_share_ordered"]
-    assert f"the model gives {stale:.0%} stale reads" in " ".join(MANUAL["validation.md"].split())

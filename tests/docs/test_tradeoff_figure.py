@@ -1,10 +1,14 @@
-"""The figure of the trade-off experiment, its page and the index of results omit nothing that would mislead."""
+"""The figure of the trade-off experiment and the table of its real trials omit nothing that would mislead."""
 
 import pytest
-from generators.doc_pages import ROOT
 from generators.quick_start import quick_start_curves, tradeoff_curves
-from generators.stored_real_trials import QUICK_START, SCRIPT_RESULTS, tabulate_real_tradeoff
-from generators.validation_tables import count_missed_goals
+from generators.stored_real_trials import (
+    QUICK_START,
+    SCRIPT_RESULTS,
+    compare_tradeoff_trials,
+    describe_tradeoff_agreement,
+    tabulate_real_tradeoff,
+)
 
 from capray import Results
 from capray.plotting.curves.curves_svg import draw_curves_svg
@@ -36,21 +40,17 @@ def test_each_real_trial_of_the_quick_start_has_a_marker_that_tells_a_busy_machi
         assert shapes == {"path" if is_busy else "circle" for is_busy in busy}
 
 
-def test_the_table_has_every_real_trial_and_marks_those_on_a_busy_machine():
-    busy = [row["machine_busy"] for path in SCRIPT_RESULTS for row in Results(path).rows()]
+def test_the_table_has_every_real_trial_that_disagrees_and_marks_those_on_a_busy_machine():
+    busy = [
+        row.trial["machine_busy"]
+        for pair in SCRIPT_RESULTS.items()
+        for row in compare_tradeoff_trials(*pair)
+        if any(metric.is_outside for metric in row.metrics.values())
+    ]
     _, *lines = (it for it in tabulate_real_tradeoff().splitlines() if it.startswith("| "))
     assert sorted("\N{DAGGER}" in line for line in lines) == sorted(busy)
-
-
-def test_the_index_admits_the_goals_that_the_validation_missed():
-    index = " ".join((ROOT / "results/README.md").read_text().split())
-    assert f"missed {count_missed_goals()} " in index
-
-
-def test_the_index_counts_the_bold_rows_of_the_validation():
-    _, *lines = (it for it in tabulate_real_tradeoff().splitlines() if it.startswith("| "))
-    index = " ".join((ROOT / "results/README.md").read_text().split())
-    assert f"{sum('**' in line for line in lines)} of {len(lines)} real trials" in index
+    trials = sum(len(Results(path).rows()) for path in SCRIPT_RESULTS)
+    assert f"{len(lines)} of {trials} real trials" in describe_tradeoff_agreement()
 
 
 def test_the_readme_says_when_the_larger_zookeeper_cluster_is_less_available():

@@ -21,7 +21,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes minutes: CAPRAY_FULL=1"),
 ]
-STORED_STUDIES = {"pbs_staleness": "ci-pbs-staleness", "differential": "real/differential"} | {
+STORED_STUDIES = {"pbs_staleness": "ci-pbs-staleness", "differential": "real/accuracy-3"} | {
     name: f"ci-{name.replace('_', '-')}"
     for name in STUDIES
     if (ROOT / f"results/ci-{name.replace('_', '-')}").exists()
