@@ -35,14 +35,13 @@ def test_the_index_and_its_plots_are_up_to_date() -> None:
 
 
 @pytest.mark.extended
-def test_the_index_opens_with_the_tradeoff_and_states_each_answer_once() -> None:
+def test_the_index_opens_with_the_tradeoff_and_states_no_answer_of_a_small_run() -> None:
     index = (ROOT / "results/README.md").read_text()
     assert index.split("\n## ")[1].startswith("What do CA, CP and AP databases give up")
-    small_runs = index.partition("## Answers from small runs")[2]
     for result in find_stored_results(ROOT / "results"):
         answer = first_sentence((result.path / "answer.txt").read_text())
-        assert index.count(answer) == 1
-        assert (answer in small_runs) == result.is_small
+        assert index.count(answer) == (0 if result.is_small else 1)
+        assert f"({result.path.name}/plot.svg)" in index
 
 
 @pytest.mark.extended
@@ -75,7 +74,8 @@ def answer(results): return f"It did in {len(results.frame())} trials."
     run_sweep(TINY_SWEEP, folder / "ci-tiny", engine="local", command="tiny.py --scale ci")
     write_index(folder)
     index = (folder / "README.md").read_text()
-    assert "| [Does ABD survive?](ci-tiny) | It did in 8 trials. (8 trials, " in index
+    assert "- [Does ABD survive?](ci-tiny) (8 trials, " in index
+    assert (folder / "ci-tiny/answer.txt").read_text() == "It did in 8 trials.\n"
     assert "(ci-tiny/plot.svg)" in index
     [result] = find_stored_results(folder)
     assert result.has_current_plot and "messages" in (result.path / "plot.svg").read_text().lower()
