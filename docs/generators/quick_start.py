@@ -84,6 +84,9 @@ def describe_examples() -> str:
     assert ap.select(polars.min_horizontal(minority, majority).min()).item() > 0.95
     real = Results(CASSANDRA_REAL).frame().filter(duration="60s")
     assert real.select(polars.min_horizontal(minority, majority).min()).item() > 0.95
+    # The index of the results quotes the same trials, so the two pages give the same number.
+    full = Results(TRADEOFF).frame().filter(nodes=3, duration="60s", label=ap["label"][0])
+    keys = Results(TRADEOFF).manifest()["spec"]["base"]["workload"]["keys"]
     items = (
         (
             "**CA:** MySQL stays consistent, but serves only its primary's side, where writes stall "
@@ -94,8 +97,9 @@ def describe_examples() -> str:
             "briefly serves reads, which can be stale, mainly if the leader is in the majority."
         ),
         (
-            f"**AP:** Cassandra ONE serves both sides, but {format_mean(ap, stale)} of its reads are "
-            f"stale ({format_mean(real, stale)} on real servers). Hints repair the replicas after the heal."
+            f"**AP:** Cassandra ONE serves both sides, but {format_mean(full, stale)} of its reads are "
+            f"stale in a 60&nbsp;s partition with {keys} keys ({format_mean(real, stale)} on real "
+            "servers). Hints repair the replicas afterwards."
         ),
     )
     return "".join(fill(f"- {item}", 100, subsequent_indent="  ") + "\n" for item in items)
