@@ -6,14 +6,13 @@ from pathlib import Path
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.measures.readings import read
+from capray.measures.readings import explain_bounds, read, read_slower_node_outage, word
 from capray.plotting.points.applicability import stale_reads_apply
 from generators.command_outputs import run
 from generators.doc_pages import markdown_table
 
 SCENARIO = "--nodes 3 --rate 5 --partition isolate-leader --for {}s"
 PROMOTED = "promote_after=15s"
-BRIEF_OUTAGE_US = 3_000_000  # A shorter outage may be only the gap between two writes.
 # For each page: the seconds of the partition, and each configuration's policy and settings.
 CONFIGURATIONS = {
     "cassandra": (30, {
@@ -69,6 +68,14 @@ HEADING = (
     "Stale reads",
     "Lost writes (RPO)",
 )
+COLUMNS = (
+    "availability_during_minority",
+    "availability_during_majority",
+    "gap_write_us",
+    "stale_share_ordered_during",
+    "lost_writes",
+    "lost_write_time_us",
+)
 
 
 def tabulate_configurations(database: str, page: Path) -> str:
@@ -77,7 +84,7 @@ def tabulate_configurations(database: str, page: Path) -> str:
     first_policy = next(iter(configurations.values())).split()[0]
     command = f"capray run --policy {first_policy} {SCENARIO.format(seconds)}"
     body = []
-    outages_us = []
+    readings = []
     for name, words in configurations.items():
         policy, *settings = words.split()
         options = [] if policy == first_policy else [f"--policy {policy}"]
@@ -85,33 +92,31 @@ def tabulate_configurations(database: str, page: Path) -> str:
         row = json.loads(run(" ".join([command, *options, "--json"]), page))["measurement"]
         label = f"{name}<br>`{' '.join(options)}`" if options else name
         body.append((label, *format_cells(row)))
-        outages_us.append(row["gap_write_us"])
+        readings += [read(row, column) for column in COLUMNS]
     isolated = "one" if database == "cassandra" else "the leader"
-    caveat = (
-        "Clients write only now and then, so even a healthy cluster shows an outage of a second or "
-        "two. "
-        if min(outages_us) < BRIEF_OUTAGE_US
-        else ""
+    sentences = (
+        f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s.",
+        "Availability and stale reads are measured during the partition.",
+        *explain_bounds(readings),
+        "To run a row, add its options to the command below.",
     )
-    introduction = textwrap.fill(
-        f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s. Availability "
-        f"and stale reads are measured during the partition. {caveat}To run a row, add its options "
-        "to the command below.",
-        100,
-    )
+    introduction = textwrap.fill(" ".join(sentences), 100)
     return f"{introduction}\n\n{markdown_table(HEADING, body)}\n```sh\n{command}\n```\n"
 
 
 def format_cells(row: Row) -> list[str]:
-    """Format a trial's metrics. An unknown metric raises an error instead of being shown as 0."""
-    lost = f"{row['lost_writes']:,}"
-    if row["lost_writes"]:
-        lost += f" ({format_duration(row['lost_write_time_us'])})"
-    never = "never recovered" if read(row, "gap_write_us").never_ended else ""
+    """Format a trial's metrics, with the marks of bounds and of unknown values."""
+    minority, majority, outage, stale, lost, rpo = (read(row, column) for column in COLUMNS)
+    outage_text = word(outage, format_duration)
+    if slowest := read_slower_node_outage(row):
+        outage_text += f" (slowest node {word(slowest, format_duration)})"
+    lost_text = word(lost, "{:,.0f}".format)
+    if lost.position:
+        lost_text += f" ({word(rpo, format_duration)})"
     return [
-        percent(row["availability_during_minority"]),
-        percent(row["availability_during_majority"]),
-        never or format_duration(row["gap_write_us"]),
-        percent(row["stale_share_ordered_during"]) if stale_reads_apply([row]) else "n/a",
-        lost,
+        word(minority, percent),
+        word(majority, percent),
+        outage_text,
+        word(stale, percent) if stale_reads_apply([row]) else "n/a",
+        lost_text,
     ]

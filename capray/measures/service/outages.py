@@ -14,8 +14,9 @@ A data centre does not count while all its nodes are down, nor while they start 
 restarted node that still refuses its own client's connections shows no outage of a shard either.
 
 Each named client is examined alone in the same way (see capray.measures.inputs.request_units). All
-its requests count, at any server, except while a partition separates it from the serving side. If
-only such separated clients send reads, or writes, their requests count throughout.
+its requests count, at any server, unless a partition separates it from the serving side. It is then
+left out until the next fault begins, and so also after the heal. If only such separated clients
+send reads, or writes, their requests count throughout.
 """
 
 from __future__ import annotations
