@@ -42,7 +42,7 @@ python experiments/cap_tradeoff.py \\
   --durations 5s,30s
 ```
 
-A script accepts `--policy`, `--durations` and `--nodes` unless its entry says otherwise, and `--help`
+A script accepts `--policy`, `--durations` and `--nodes` unless its entry calls them fixed, and `--help`
 lists its other options. `--scale ci` runs fewer and shorter trials, which can be too few for a
 conclusion. [`results/`](../{results}/README.md) has the stored answers and plots, and
 [`incidents/`](incidents) has scripted scenarios of real outages.
@@ -86,7 +86,7 @@ def _list_scripts(names: Iterable[str], asked: Mapping[str, str]) -> str:
     items = []
     for name in names:
         fixed = fixed_axes(name)
-        refused = ", ".join(f"`--{axis}`" for axis in AXES if axis in fixed)
-        remark = f" (no {refused})" if refused else ""
+        refused = " and ".join(axis for axis in AXES if axis in fixed)
+        remark = f" (fixed {refused})" if refused else ""
         items.append(f"- [`{name}.py`]({name}.py){remark}<br>{asked[name]}\n")
     return "".join(items)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from support.tiny_sweep import TINY_SWEEP
 from capray import Results, run_sweep
 from capray.commands.maintenance.results_index import (
     COMMAND,
+    PHONE_FIGURES,
     compute_answer,
     find_stored_results,
     render_experiments_index,
@@ -41,7 +43,10 @@ def test_the_index_opens_with_the_tradeoff_and_states_no_answer_of_a_small_run()
     for result in find_stored_results(ROOT / "results"):
         answer = first_sentence((result.path / "answer.txt").read_text())
         assert index.count(answer) == (0 if result.is_small else 1)
-        assert f"({result.path.name}/plot.svg)" in index
+        assert f"{result.path.name}/plot.svg" in index
+    phone_figures = re.findall(r'srcset="(.+?)"', index)
+    assert len(phone_figures) == 2 * len(PHONE_FIGURES)
+    assert [name for name in phone_figures if not (ROOT / "results" / name).exists()] == []
 
 
 @pytest.mark.extended
