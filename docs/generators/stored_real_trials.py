@@ -17,12 +17,9 @@ from generators.doc_pages import ROOT, markdown_table
 
 SIMULATED = ROOT / "results/main-experiment"
 TRADEOFF = ROOT / "results/cap-tradeoff-full"
-WARM = ROOT / "results/cap-tradeoff-warm"
 QUICK_START = ROOT / "results/quick-start"
 HINTS = ROOT / "results/hinted-handoff"
 REAL = ROOT / "results/real/main-experiment"
-TRADEOFF_REAL = ROOT / "results/real/cap-tradeoff"
-WARM_REAL = ROOT / "results/real/cap-tradeoff-warm"
 SMALL_REAL = ROOT / "results/real/quick-start-3"
 CASSANDRA_REAL = ROOT / "results/real/quick-start-cassandra"
 LARGE_REAL = ROOT / "results/real/quick-start-21"
@@ -119,27 +116,6 @@ def tabulate_real_tradeoff() -> str:
             body.append((*point, *map("<br>".join, zip(*differing, strict=True))))
     heads = ("Configuration", "Nodes", "Partition", "Metric", "Real", "Simulated")
     return f"{name_real_servers([row.trial for row in rows])}\n\n{markdown_table(heads, body)}"
-
-
-def tabulate_further_disagreements() -> str:
-    """Return the values that disagree in the real trials of the two TOML files of that experiment.
-
-    The simulated Cassandra is warm, so the trials of a warm cluster replace those of a new one.
-    """
-    pairs = (TRADEOFF_REAL, TRADEOFF), (WARM_REAL, WARM)
-    rows = {point_of(row.trial): row for pair in pairs for row in compare_tradeoff_trials(*pair)}
-    body = [
-        (
-            _name_trial(row),
-            format_duration(row["duration_us"]),
-            TRADEOFF_TITLES[metric.column],
-            *_format_values(metric),
-        )
-        for row, metrics in rows.values()
-        for metric in metrics.values()
-        if metric.is_outside
-    ]
-    return markdown_table(("Configuration", "Partition", "Metric", "Real", "Simulated"), body)
 
 
 def _name_trial(row: Row) -> str:
