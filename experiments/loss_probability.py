@@ -19,11 +19,11 @@ from capray.addons.builtin_studies.partition_sweep import SET_UPS
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.readings import GROWTH_NOTE, read
+from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.curves.panels import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.plotting.pages.plot_page import write_plot_page
 from capray.plotting.pages.stored_answer import digest_stamp
-from capray.plotting.pages.sweep_page import add_display_names
 from capray.plotting.points.plot_series import normalize_rows
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 from capray.sweep.specification.selection import select_configurations

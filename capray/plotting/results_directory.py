@@ -18,11 +18,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import asdict
 
 from capray.common.addon_hooks import AddonHook
-from capray.common.atomic_write import (
-    clear_links,
-    make_generated_folder,
-    replace_generated_file,
-)
+from capray.common.atomic_write import clear_links, make_generated_folder, replace_generated_file
 from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value, warn_input
 from capray.explaining.trial.fault_caveats import (
@@ -32,9 +28,9 @@ from capray.explaining.trial.fault_caveats import (
 )
 from capray.explaining.trial.placements import placement_notes
 from capray.plotting.curves.axes import arrange_trials
-from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
 from capray.plotting.pages.html import LESSON
 from capray.plotting.pages.run_page import write_run
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.plot_series import normalize_rows
 from capray.plotting.single_trial.parallel_replays import replay_in_parallel
 from capray.plotting.study_reports.page import write_study_report

@@ -8,9 +8,9 @@ from capray.addons.real_servers.agreement import NEVER
 from capray.addons.real_servers.comparison import ComparedMetric, compare_with_simulation
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
+from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.curves.axes import point_of
 from capray.plotting.curves.caption import name_real_servers
-from capray.plotting.pages.sweep_page import add_display_names
 from capray.sweep.results import Results
 from capray.sweep.running.trial_replay import scenario_of_row
 from generators.doc_pages import ROOT, markdown_table

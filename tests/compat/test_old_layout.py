@@ -1,4 +1,4 @@
-"""The module paths of version 0.11.0, whose package had other folders, give the current modules."""
+"""The module paths of versions 0.11.0 and 0.12.0, which had other folders, give the current modules."""
 
 import pickle
 import sys
@@ -9,13 +9,12 @@ from support.releases import git_grep
 
 import capray
 
-RELEASE = "9c15311e"
-
 
 @pytest.mark.extended
-def test_every_module_of_the_release_is_a_current_module():
-    files = git_grep(RELEASE, ["-l", ""], ["capray/*.py", ":!*/exercises/*", ":!*/__main__.py"])
-    paths = [line.removeprefix(f"{RELEASE}:").removesuffix(".py") for line in files.splitlines()]
+@pytest.mark.parametrize("release", ["9c15311e", "aa2e3e1d"])
+def test_every_module_of_the_release_is_a_current_module(release):
+    files = git_grep(release, ["-l", ""], ["capray/*.py", ":!*/exercises/*", ":!*/__main__.py"])
+    paths = [line.removeprefix(f"{release}:").removesuffix(".py") for line in files.splitlines()]
     assert len(paths) > 1200
     for path in paths:
         module = import_module(path.removesuffix("/__init__").replace("/", "."))
@@ -47,3 +46,11 @@ def test_a_scenario_can_name_a_class_by_its_old_path():
         return capray.simulate({"policy": "abd", "duration": "1s", "clients": clients}).history
 
     assert history("capray.clients.balancer:Balancer") == history("balancer")
+
+
+def test_a_dissolved_package_still_offers_its_modules():
+    from capray.plotting.data import curves
+    from capray.report.prose import violation
+
+    assert curves.__name__ == "capray.plotting.curves.panels"
+    assert violation.__name__ == "capray.explaining.violation.linearizability"

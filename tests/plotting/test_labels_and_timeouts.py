@@ -108,7 +108,7 @@ def test_failover_times_are_plotted_in_seconds_for_the_longest_partition() -> No
 
 
 def test_a_single_trial_report_uses_the_same_database_name_as_the_terminal() -> None:
-    from capray.plotting.pages.sweep_page import add_display_names
+    from capray.plotting.captions.display_names import add_display_names
 
     ran = {"policy": "cassandra", "settings": {"read_consistency": "ONE"}}
     rows = add_display_names(

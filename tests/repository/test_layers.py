@@ -222,6 +222,28 @@ def test_the_top_level_has_the_folders_of_the_map_in_the_manual():
     }
 
 
+@pytest.mark.parametrize("package", ["sweep", "plotting"])
+def test_the_manual_lists_every_folder_of_the_large_packages(package):
+    found = {place(path).split("/")[1] for path in (PACKAGE / package).glob("*/*.py")}
+    assert set(folders_in_manual(package)) == found
+
+
+def test_the_folders_of_plotting_import_only_those_above_them_in_the_manual():
+    order = folders_in_manual("plotting")
+    violations = []
+    for position, folder in enumerate(order):
+        later = tuple(f"capray.plotting.{it}." for it in order[position + 1 :])
+        for path in (PACKAGE / "plotting" / folder).rglob("*.py"):
+            imported = (it for it, _ in imports_of(path) if it.startswith(later))
+            violations += (f"{place(path)} imports {module}" for module in imported)
+    assert not violations, "\n".join(violations)
+
+
+def folders_in_manual(package):
+    manual = (PACKAGE.parent / "docs/architecture.md").read_text()
+    return re.findall(rf"^\| `{package}/(\w+)/` \|", manual, re.MULTILINE)
+
+
 def test_every_file_of_an_add_on_belongs_to_a_listed_add_on():
     assert {path.name for path in FILES if layer(path) == "addons"} == {"__init__.py"}
 

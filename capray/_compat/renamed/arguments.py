@@ -56,9 +56,9 @@ RENAMED_ARGUMENTS: dict[str, dict[str, dict[str, str]]] = {
         "split_by_cluster": _ASKED,
         "Candidate.__new__": _ASKED,
     },
+    "capray.plotting.export.violation_file": {"write_violation_figure": {"told": "explanation"}},
     "capray.plotting.single_trial.violation": {
         "draw_violation": {"told": "explanation"},
-        "write_violation_figure": {"told": "explanation"},
     },
     "capray.addons.play.prose.explain_response": {
         "describe_node_status": _DOING,

@@ -121,7 +121,6 @@ RENAMED: dict[str, dict[str, str]] = {
     "capray.explaining.violation.record_violation": {"told_of": "explain_record_violation"},
     "capray.plotting.single_trial.violation": {
         "draw_told": "draw_violation",
-        "write_told": "write_violation_figure",
     },
     "capray.plotting.pages.comparison_page": {"versus_section": "comparison_section"},
     "capray.plotting.pages.figure_html": {
@@ -147,12 +146,14 @@ RENAMED: dict[str, dict[str, str]] = {
         "Measured": "MeasureColumn",
         "numbers_of": "select_measure_columns",
     },
+    "capray.plotting.captions.display_names": {"with_names": "add_display_names"},
+    "capray.plotting.export.violation_file": {"write_told": "write_violation_figure"},
+    "capray.plotting.points.default_point": {"opens_with": "default_size_and_duration"},
     "capray.plotting.pages.run_page": {"ToldStory": "StorySection"},
     "capray.plotting.pages.report_sections.summary_table": {"numbers": "render_summary_table"},
     "capray.plotting.pages.sweep_page": {
         "shown_cut": "summarize_default_partition",
         "shown_cuts": "summarize_default_and_sizes",
-        "with_names": "add_display_names",
     },
     "capray.plotting.pages.report_sections.theory_section": {
         "expectations": "render_expectations",
@@ -262,7 +263,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "at_each_size": "summarize_each_size",
         "cut_at": "summarize_partition",
         "every_cut": "durations_by_size",
-        "opens_with": "default_size_and_duration",
     },
     "capray.addons.why.bad_outcomes": {"End": "BadOutcome", "ends_of": "count_bad_outcomes"},
     "capray.addons.why.reseeded_trial_forks": {"Branches": "ForkRunner"},

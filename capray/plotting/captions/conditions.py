@@ -16,6 +16,7 @@ from capray.measures.measure import definition_of
 from capray.measures.readings import read, times_an_event
 from capray.plotting.captions.voters import describe_voters
 from capray.plotting.points.metric_titles import join_titles, title_of
+from capray.plotting.points.partition_sides import split_of, splits_of
 from capray.plotting.points.plot_series import ZONES, names_by_label
 from capray.policies.profiles import registered_profile
 from capray.sweep.running.trial_conditions import (
@@ -23,7 +24,6 @@ from capray.sweep.running.trial_conditions import (
     format_split,
     read_flapping_period_us,
     read_notes,
-    read_splits,
 )
 from capray.sweep.specification.partition_side_sizes import describe_zones, puts_leader_in_minority
 
@@ -68,7 +68,7 @@ def describe_conditions(
 
     With `has_headings`, the caller shows `splits`, so the sentences do not repeat them.
     """
-    partitioned = [row for row in rows if _splits_of(row) != []]
+    partitioned = [row for row in rows if splits_of(row) != []]
     differing = _find_differing_splits(partitioned)
     partition = (
         _describe_topology([row for row in partitioned if row["duration_us"]]),
@@ -83,19 +83,6 @@ def describe_conditions(
         (*describe_voters(rows), *_describe_notes(rows)),
         {label: f"split {text}" for label, text in differing.items()},
     )
-
-
-def split_of(row: Row) -> Split:
-    """Return the number of nodes on each side of a trial's partition, smallest side first.
-
-    The result is empty if the split is unknown or partial, or if the trial had none or several.
-    """
-    splits = _splits_of(row) or []
-    return splits[0] if len(splits) == 1 else ()
-
-
-def _splits_of(row: Row) -> list[Split] | None:
-    return read_splits(row, row.get(ZONES, 0))
 
 
 # ---- The partition -------------------------------------------------------------------------------
@@ -122,7 +109,7 @@ def _describe_topology(rows: Sequence[Row]) -> str:
 def _has_minority(row: Row) -> bool:
     if split := split_of(row):
         return len(split) == 2 and split[0] < split[1]
-    return _splits_of(row) is None and _has_leader_in_minority(row)
+    return splits_of(row) is None and _has_leader_in_minority(row)
 
 
 def _has_leader_in_minority(row: Row) -> bool:
@@ -133,7 +120,7 @@ def _splits_by_size(rows: Iterable[Row]) -> dict[int, set[Split]]:
     """Return the known splits of complete partitions at each cluster size."""
     by_size: dict[int, set[Split]] = {}
     for row in rows:
-        for split in filter(None, _splits_of(row) or ()):
+        for split in filter(None, splits_of(row) or ()):
             by_size.setdefault(row["nodes"], set()).add(split)
     return by_size
 
@@ -151,7 +138,7 @@ def _find_differing_splits(rows: Sequence[Row]) -> dict[str, str]:
         by_label.setdefault(row["label"], []).append(row)
     overall = _splits_by_size(rows)
     splits = {label: _splits_by_size(own) for label, own in by_label.items()}
-    is_mixed = any(_splits_of(row) == [()] for row in rows)  # Some partitions were partial.
+    is_mixed = any(splits_of(row) == [()] for row in rows)  # Some partitions were partial.
     if not is_mixed and all(own.items() <= overall.items() for own in splits.values()):
         return {}
     return {label: _list_splits(own) for label, own in splits.items() if own}
@@ -175,7 +162,7 @@ def _describe_splits(rows: Sequence[Row], differing: Mapping[str, str]) -> str:
 
 def _describe_unknown_splits(rows: Sequence[Row]) -> str:
     """Name the trials to which the stated splits may not apply."""
-    unknown = [row for row in rows if _splits_of(row) is None]
+    unknown = [row for row in rows if splits_of(row) is None]
     if not unknown or not _splits_by_size(rows):
         return ""
     return f"The split was not recorded in {_name_trials(unknown, rows)}."

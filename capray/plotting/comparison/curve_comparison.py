@@ -33,8 +33,8 @@ from capray.plotting.curves.panels import (
     with_all_clients,
 )
 from capray.plotting.curves.several_results import PlottedResult, combine_results
-from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
 from capray.plotting.points.curve_dimensions import result_name
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.metric_titles import join_titles
 from capray.record.stored_records import is_real
 from capray.sweep.comparison.verdicts import is_damage

@@ -38,23 +38,17 @@ from capray.plotting.curves.caption import (
 )
 from capray.plotting.curves.caption_notes import write_caption
 from capray.plotting.curves.setting_marks import find_axis_marks
-from capray.plotting.curves.sides import (
-    cover_all_clients,
-    mixes_even_and_uneven_splits,
-)
+from capray.plotting.curves.sides import cover_all_clients, mixes_even_and_uneven_splits
 from capray.plotting.drawing.configuration_styles import (
     PALETTE,
     assign_configuration_styles,
     make_distinguishable,
 )
 from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
-from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
-from capray.plotting.points.applicability import (
-    has_remote_clients,
-    is_loss_measurable,
-)
+from capray.plotting.points.applicability import has_remote_clients, is_loss_measurable
 from capray.plotting.points.curve_dimensions import RESULT, result_name
 from capray.plotting.points.curve_points import PointSummary, summarize_point
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.metric_titles import join_titles, title_of
 from capray.plotting.points.plot_series import Estimate, read_point
 from capray.record.stored_records import is_real

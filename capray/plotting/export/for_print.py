@@ -14,6 +14,7 @@ import plotly.graph_objects as go
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.common.theme import DARK, LIGHT
+from capray.plotting.captions.display_names import add_display_names, variants_of
 from capray.plotting.curves.correction_notes import note_corrections
 from capray.plotting.curves.curves_svg import LEAST_WIDTH, draw_curves_svg
 from capray.plotting.curves.panels import (
@@ -40,12 +41,9 @@ from capray.plotting.headline_figure.by_duration import (
     draw_duration_panels,
     tile_panels,
 )
-from capray.plotting.headline_figure.by_duration import (
-    WIDTH as PANEL_WIDTH,
-)
+from capray.plotting.headline_figure.by_duration import WIDTH as PANEL_WIDTH
 from capray.plotting.headline_figure.summary_by_database import (
     PartitionSummary,
-    default_size_and_duration,
     durations_by_size,
     summarize_partition,
 )
@@ -58,9 +56,9 @@ from capray.plotting.over_time.time_curves import (
 )
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS, SUMMARY
-from capray.plotting.pages.sweep_page import add_display_names, variants_of
 from capray.plotting.points.cap_points import STALE
 from capray.plotting.points.curve_points import summarize_point
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.plot_series import (
     MEMBERS,
     best_estimate,

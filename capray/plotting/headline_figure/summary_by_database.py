@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from capray.common.plain_data import Row
-from capray.errors import duration_us
 from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
@@ -47,7 +46,6 @@ from capray.plotting.points.plot_series import (
     Estimate,
     measure_value,
     names_by_label,
-    pick_size_and_duration,
 )
 from capray.plotting.points.summary_by_side import (
     OutcomeShares,
@@ -405,38 +403,6 @@ def durations_by_size(rows: Iterable[Row]) -> dict[int, list[str]]:
         ordered = sorted(lengths, key=lambda text: (lengths[text], text))
         out[nodes] = [text for text in ordered if lengths[text]] or ordered
     return out
-
-
-def default_size_and_duration(manifest: Manifest, rows: Iterable[Row]) -> tuple[int, str]:
-    """Return the cluster size and the partition duration that a sweep's report opens with.
-
-    The point has the sweep's worst kind of anomaly. Among such points, `pick_size_and_duration`
-    decides. It is first applied to the planned grid, so that the choice is stable while the sweep
-    runs.
-    """
-    by_severity: dict[int, dict[tuple[int, str], float]] = {}
-    for row in rows:
-        places = by_severity.setdefault(_severity(row), {})
-        places[row["nodes"], row["duration"]] = float(row.get("duration_us") or 0)
-    worst = by_severity[max(by_severity)] if by_severity else {}
-    grids = (manifest.get("spec") or {}).get("grids") or ()
-    planned = [
-        (nodes, length, float(duration_us(length)))
-        for grid in grids
-        for nodes in grid["nodes"]
-        for length in grid["durations"]
-        if str(length)[:1].isdigit()  # A named distribution gives each seed another duration.
-    ]
-    default = pick_size_and_duration(planned) if planned else (0, "")
-    if default in worst or not worst:
-        return default
-    return pick_size_and_duration([(nodes, length, us) for (nodes, length), us in worst.items()])
-
-
-def _severity(row: Row) -> int:
-    """Return a number that is higher for a trial with a worse anomaly, and 0 for one without."""
-    worst = findings_of(row).worst
-    return len(HEADINGS) - HEADINGS.index(GROUP_OF[worst]) if worst else 0
 
 
 # ---- one configuration ---------------------------------------------------------------------------

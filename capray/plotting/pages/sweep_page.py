@@ -20,9 +20,7 @@ from pathlib import Path
 from capray.common.plain_data import Row
 from capray.explaining.trial.faults import FaultDetails
 from capray.plotting.captions.conditions import CONDITION_COLUMNS
-from capray.plotting.captions.sweep_faults import describe_sweep_faults
-from capray.plotting.captions.voters import VOTERS, count_voters
-from capray.plotting.captions.workload import describe_sweep_workloads
+from capray.plotting.captions.display_names import add_display_names, display_names_of, variants_of
 from capray.plotting.curves.correction_notes import correction_paragraph
 from capray.plotting.curves.panels import Curves, build_curves
 from capray.plotting.figures.interactive import sweep_figures as plots
@@ -34,18 +32,11 @@ from capray.plotting.figures.interactive.outage_vs_timeout import (
 from capray.plotting.headline_figure.by_duration import draw_bound_panels
 from capray.plotting.headline_figure.summary_by_database import (
     PartitionSummary,
-    default_size_and_duration,
     summarize_each_size,
 )
 from capray.plotting.pages.curves_html import curves_in_report
 from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
-from capray.plotting.pages.html import (
-    LESSON,
-    Status,
-    collapsible_section,
-    embed_plot,
-    write_page,
-)
+from capray.plotting.pages.html import LESSON, Status, collapsible_section, embed_plot, write_page
 from capray.plotting.pages.report_sections.first_screen import SweepOverview, build_sweep_overview
 from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS, MENU_CAPTION
 from capray.plotting.pages.report_sections.theory_section import theorem_section
@@ -66,14 +57,9 @@ from capray.plotting.pages.sections import (
 )
 from capray.plotting.pages.stored_answer import StoredAnswer, load_stored_answer
 from capray.plotting.points.cap_points import LARGEST
-from capray.plotting.points.curve_dimensions import describe_setting, describe_swept_values
-from capray.plotting.points.metric_titles import OWN_TITLES
+from capray.plotting.points.curve_dimensions import describe_setting
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.plot_series import (
-    BROKE,
-    LINE_NAME,
-    TOTAL_WORKLOAD,
-    WORKLOAD,
-    ZONES,
     deadline_of,
     expand_columns,
     labels,
@@ -81,14 +67,7 @@ from capray.plotting.points.plot_series import (
     sort_rows,
 )
 from capray.plotting.sweep_summary.axis_effects import TESTED_COLUMNS
-from capray.policies.display_names import database_name
 from capray.record.record import Record
-from capray.sweep.grid import (
-    build_scenario_dict,
-    points,
-    sweep_from_manifest,
-    variant_display_names,
-)
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows
 
@@ -357,94 +336,11 @@ def prepare_summary_rows(rows: Iterable[Row], manifest: Manifest) -> list[Row]:
     return normalize_rows(add_display_names(sort_rows(rows, variants_of(manifest)), manifest))
 
 
-def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
-    """Add each row's display name, zones and voters, and describe its workload and other faults.
-
-    A display name is left out if two configurations of the same cluster size would share it. The
-    values of swept settings follow the name in words, as in `etcd (packet loss 10%)`.
-    """
-    names, faults = {}, describe_sweep_faults(manifest)
-    workloads, swept = describe_sweep_workloads(manifest), describe_swept_values(rows)
-    total_workloads = describe_sweep_workloads(manifest, in_total=True)
-    zones = _count_zones(manifest)
-    voters = count_voters(manifest)
-    for nodes in {row.get("nodes") or 0 for row in rows}:
-        # Only configurations that ran at this size can be confused with each other.
-        present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
-        every_name = _names(manifest, nodes)
-        by_label = {label: name for label, name in every_name.items() if label in present}
-        used_names = list(by_label.values())
-        names[nodes] = {
-            label: name for label, name in by_label.items() if used_names.count(name) == 1
-        }
-
-    def named(row: Row) -> Row:
-        label, nodes = str(row.get("label")), row.get("nodes") or 0
-        place = label, nodes, str(row.get("duration"))
-        name = names[nodes].get(label)
-        line_name = ""
-        if label in swept:
-            raw, in_words = swept[label]
-            line_name = (name or label).removesuffix(raw)
-            name = line_name + in_words
-        words = {
-            "name": name,
-            LINE_NAME: line_name,
-            BROKE: faults.get(place),
-            WORKLOAD: workloads.get(place),
-            TOTAL_WORKLOAD: total_workloads.get(place),
-            ZONES: zones.get(place),
-            VOTERS: voters.get(place),
-            OWN_TITLES: manifest.get("metric_titles"),
-        }
-        more = {column: text for column, text in words.items() if text}
-        return row | more if more else row
-
-    return list(map(named, rows))
-
-
-def _count_zones(manifest: Manifest) -> dict[tuple[str, int, str], int | tuple[int, ...]]:
-    """Return the number of zones, or their sizes, at each point of a sweep."""
-    if manifest.get("kind") != "sweep":
-        return {}
-    sweep = sweep_from_manifest(manifest)
-    counts = {}
-    for point in points(sweep, every_spelling=True):
-        scenario = build_scenario_dict(sweep, point, 0)
-        zones = scenario.get("zones", 0)
-        place = point.variant.label, point.nodes, point.duration
-        counts[place] = zones if isinstance(zones, int) else tuple(zones)
-    return counts
-
-
-def _names(manifest: Manifest, nodes: int) -> dict[str, str]:
-    """Map the labels of a sweep or a single run to display names for clusters of `nodes` nodes."""
-    ran = (manifest.get("spec") or {}).get("scenario") if manifest.get("kind") == "run" else None
-    if not isinstance(ran, dict) or not isinstance(policy := ran.get("policy"), str):
-        return variant_display_names({"kind": "", **manifest}, nodes)
-    return {policy: database_name(policy, ran.get("settings") or {}, nodes)}
-
-
 def _with_display_names(
     trials: Sequence[tuple[str, Record]], manifest: Manifest
 ) -> list[tuple[str, Record]]:
     """Replace the label of each record with its configuration's display name."""
-    return [(_names(manifest, record.nodes).get(title, title), record) for title, record in trials]
-
-
-def variants_of(manifest: Manifest) -> list[str]:
-    """Return a sweep's configuration labels in the order of its specification.
-
-    The list is empty if the manifest does not describe a sweep.
-    """
-    spec = manifest.get("spec") or {}
-    if any(isinstance(grid, dict) and grid.get("over") for grid in spec.get("grids") or ()):
-        sweep = sweep_from_manifest(manifest)
-        order = {variant.label: index for index, variant in enumerate(sweep.variants)}
-        declared = sorted(points(sweep), key=lambda point: order[point.line])
-        return list(dict.fromkeys(point.variant.label for point in declared))
     return [
-        str(variant.get("label"))
-        for variant in spec.get("variants") or ()
-        if isinstance(variant, dict)
+        (display_names_of(manifest, record.nodes).get(title, title), record)
+        for title, record in trials
     ]

@@ -15,6 +15,7 @@ from capray.common.theme import format_count
 from capray.measures.side_names import name_side_by_nodes, side_order
 from capray.plotting.points.plot_series import ZONES
 from capray.policies.profiles import registered_profile
+from capray.sweep.running.trial_conditions import Split, read_splits
 from capray.sweep.specification.partition_side_sizes import certain_group_names, certain_group_order
 
 SIDES = ("minority", "majority")
@@ -93,3 +94,17 @@ def locate_numbered_sides(row: Row, lowest_nodes: Sequence[int] = ()) -> list[in
         lowest_nodes = certain_group_order(shape, row["nodes"], zones, has_leader, groups)
     lowest = list(map(min, groups))
     return list(map(lowest.index, lowest_nodes)) if sorted(lowest) == sorted(lowest_nodes) else []
+
+
+def split_of(row: Row) -> Split:
+    """Return the number of nodes on each side of a trial's partition, smallest side first.
+
+    The result is empty if the split is unknown or partial, or if the trial had none or several.
+    """
+    splits = splits_of(row) or []
+    return splits[0] if len(splits) == 1 else ()
+
+
+def splits_of(row: Row) -> list[Split] | None:
+    """Return the split of each of a trial's partitions, or None if the splits are unknown."""
+    return read_splits(row, row.get(ZONES, 0))

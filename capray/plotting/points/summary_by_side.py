@@ -7,22 +7,15 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.measures.side_names import side_order
-from capray.plotting.captions.conditions import split_of
-from capray.plotting.points.applicability import (
-    has_remote_clients,
-)
+from capray.plotting.points.applicability import has_remote_clients
 from capray.plotting.points.partition_sides import (
     SIDES,
     measured_sides,
     name_measured_sides,
     nodes_of_side,
+    split_of,
 )
-from capray.plotting.points.plot_series import (
-    Estimate,
-    estimate,
-    mean_over_seeds,
-    measure_value,
-)
+from capray.plotting.points.plot_series import Estimate, estimate, mean_over_seeds, measure_value
 
 SEEN = 0.01  # A smaller fraction of stale reads, or difference between two, is negligible.
 

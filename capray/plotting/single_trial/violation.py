@@ -7,18 +7,12 @@ axis shows only the order of events, so that a millisecond and a minute are both
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import partial
 from html import escape
-from pathlib import Path
 from typing import NamedTuple
 
-from capray.common.atomic_write import write_file
 from capray.common.theme import LIGHT, css
-from capray.errors import InputError
 from capray.explaining.violation.linearizability import NarratedRequest, RequestLine
 from capray.plotting.drawing.canvas import PAGE, Drawing, wrap_evenly
-from capray.plotting.export.files import write_pictures
-from capray.plotting.single_trial.transaction_cycle import draw_transaction_cycle
 
 LEFT, RIGHT = 340, 640  # the horizontal extent of the bars in the wide layout, in pixels
 NARROW_LEFT, NARROW_RIGHT = 12, 216
@@ -61,23 +55,6 @@ _NARROW = _RowLayout(
     label_size=13.5,
     label_letters=40,
 )
-
-
-def write_violation_figure(explanation: NarratedRequest, file: str, count: int, path: Path) -> None:
-    """Write the figure of a violation as HTML, SVG, PNG or PDF, depending on the file's extension.
-
-    `count` is the number of operations in the history. An HTML page also has a phone layout and a
-    dark theme. Raise InputError if the file cannot be written.
-    """
-    draw = draw_transaction_cycle if explanation.requests[0].parts else draw_violation
-    if path.suffix.lower() in (".png", ".pdf"):
-        if problem := write_pictures({path: draw(explanation, file, count)}):
-            raise InputError(f"figure: {problem}")
-        return
-    text = draw(explanation, file, count)
-    if path.suffix.lower() != ".svg":
-        text = render_figure_page(explanation.problem, partial(draw, explanation, file, count))
-    write_file("figure", path, text)
 
 
 def render_figure_page(title: str, draw: Callable[[bool, Mapping[str, str]], str]) -> str:

@@ -17,7 +17,6 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of
 from capray.measures.readings import NO_VALUE, Kind, Reading, combine, read, word
-from capray.plotting.captions.conditions import split_of
 from capray.plotting.captions.mean_text import format_mean_count
 from capray.plotting.headline_figure.spread import format_range, format_share_range
 from capray.plotting.headline_figure.summary_by_database import STALE_COLUMNS
@@ -33,6 +32,7 @@ from capray.plotting.points.partition_sides import (
     SIDES,
     measured_sides,
     name_measured_sides,
+    split_of,
 )
 from capray.plotting.points.plot_series import names_by_label, read_point
 

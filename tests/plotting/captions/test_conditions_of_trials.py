@@ -6,11 +6,8 @@ import pytest
 
 from capray import Grid, Sweep, Variant
 from capray.measures.readings import read
-from capray.plotting.captions.conditions import (
-    CONDITION_COLUMNS,
-    describe_conditions,
-    split_of,
-)
+from capray.plotting.captions.conditions import CONDITION_COLUMNS, describe_conditions
+from capray.plotting.points.partition_sides import split_of
 from capray.plotting.points.plot_series import ZONES, read_point
 from capray.scenario.partition_shapes import resolve
 from capray.sweep.comparison.paired_trials import compare_paired_trials

@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 from capray import Results
+from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.curves.panels import build_curves
 from capray.plotting.drawing.canvas import PAGE
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.plotting.pages.curves_html import curves_in_report
 from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
-from capray.plotting.pages.sweep_page import add_display_names
 from capray.plotting.points.plot_series import normalize_rows
 
 RESULTS = Path(__file__).parents[3] / "results"

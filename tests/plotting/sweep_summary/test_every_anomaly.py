@@ -26,8 +26,8 @@ from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, findings_of
 from capray.measures.measure import DEFINITIONS
+from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
-from capray.plotting.pages.sweep_page import add_display_names
 from capray.plotting.points.plot_series import normalize_rows
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict

@@ -18,12 +18,13 @@ from support.headline_rows import EAGER, LOSER, MAGIC, SERVER, SLOW, cut_of, sum
 import capray
 from capray.commands.terminal.nine_database_table import format_sweep_table
 from capray.common.theme import bracket_qualifier
+from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.curves.panels import build_curves
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.plotting.headline_figure.sentences import headline
 from capray.plotting.headline_figure.summary_by_database import BOTH, ELSEWHERE, ONE, UNCHECKED
 from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
-from capray.plotting.pages.sweep_page import add_display_names, summarize_default_and_sizes
+from capray.plotting.pages.sweep_page import summarize_default_and_sizes
 from capray.plotting.points.applicability import overwrites_conflicting_writes
 from capray.plotting.points.plot_series import normalize_rows
 from capray.sweep.results import Results, ResultsWriter

@@ -37,11 +37,11 @@ from capray.common.atomic_write import (
 )
 from capray.errors import duration_us
 from capray.measures.measure import upgrade_column_names
-from capray.plotting.headline_figure.summary_by_database import default_size_and_duration
 from capray.plotting.pages.html import Status
 from capray.plotting.pages.live_status import mark_page_as_stopped, status_words
 from capray.plotting.pages.report_sections.trial_section import trial_section
 from capray.plotting.pages.sweep_page import write_early_report
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.results_directory import (
     distance_from_featured,
     keep_lesson,

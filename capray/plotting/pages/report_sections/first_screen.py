@@ -21,7 +21,6 @@ from capray.plotting.headline_figure.sentences import format_partition_duration,
 from capray.plotting.headline_figure.spread import describe_hidden_results
 from capray.plotting.headline_figure.summary_by_database import (
     PartitionSummary,
-    default_size_and_duration,
     durations_by_size,
     rows_of_point,
     summarize_partition,
@@ -33,6 +32,7 @@ from capray.plotting.pages.report_sections.point_table_html import (
     render_point_table,
 )
 from capray.plotting.pages.report_sections.summary_table import render_summary_table
+from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.plot_series import deadline_of
 from capray.plotting.sweep_summary.summary import SweepSummary, summarize_sweep
 from capray.sweep.notes.notebook_notes import render_replays
