@@ -2,7 +2,7 @@
 
 A program that was written for a release keeps working, although modules have moved and definitions
 have been renamed since. Start with `imports.py`, which makes the old names importable. It reads
-the tables in `moved_prefixes.py`, `moved_modules.py`, `moved_definitions.py`, `renamed/` and
+the tables in `moved_modules.py`, `split_modules.py`, `moved_definitions.py`, `renamed/` and
 `removed_constants.py`.
 
 `manifests.py` and `variant_labels.py` interpret results that a release has

@@ -1,4 +1,4 @@
-"""The module paths that released versions had and that no longer exist as files."""
+"""The module paths of released versions whose module has another path now."""
 
 from capray._compat.moved_into_folders import REGROUPED
 from capray._compat.moved_prefixes import PREFIXES
@@ -489,109 +489,39 @@ MOVED |= {
     "capray.windows": "capray.simulation.windowed",
     "capray.wire": "capray.simulation.net.wire_interface",
     "capray.workload": "capray.scenario.workload",
-}
-
-# Old packages, and old modules whose definitions went to several modules. A name is looked up in
-# the listed modules, in order.
-SPLIT: dict[str, tuple[str, ...]] = {
-    "capray.bench": (
-        "capray.addons.benchmarks.bench",
-        "capray.addons.benchmarks.simpy_ray_baselines",
-    ),
-    "capray.browser.stand_in": ("capray.addons.browser.runtime.numpy_shim",),
-    "capray.checkcmd": ("capray.commands.check", "capray.measures.checkers.check"),
-    "capray.compare": ("capray.commands.compare", "capray.commands.reproduce"),
-    "capray.figures": (),
-    "capray.figures.signature": (
-        "capray._compat.legacy_cap_plane",
-        "capray.plotting.points.cap_points",
-        "capray._compat.legacy_triangle_figure",
-    ),
-    "capray.figures.trial": (
-        "capray.plotting.single_trial.timeline",
-        "capray.plotting.single_trial.spacetime",
-    ),
-    "capray.lanes": (
-        "capray.simulation.net.transport",
-        "capray.simulation.net.lane",
-        "capray.simulation.events",
-    ),
-    "capray.links": (
-        "capray.scenario.links",
-        "capray.errors",
-        "capray.scenario.latency.distributions",
-    ),
-    "capray.network": ("capray.simulation.net.network", "capray.simulation.events"),
-    "capray.plots": (
-        "capray.plotting.figures.interactive.sweep_figures",
-        "capray.plotting.export.files",
-    ),
-    "capray.plotting.data": (
-        "capray.plotting.pages.sweep_page",
-        "capray.plotting.pages.comparison_page",
-    ),
-    "capray.plotting.figures.static": (),
-    "capray.plotting.prose": (),
-    "capray.policies.transactions": ("capray.policies.common.transactions",),
-    "capray.policies.zookeeper.zab_peer": (
-        "capray.policies.zookeeper.replica",
-        "capray.policies.zookeeper.zab_learner",
-    ),
-    "capray.record.foreign": ("capray.record.importers",),
-    "capray.report.study": (
-        "capray.plotting.study_reports.page",
-        "capray.sweep.study_framework.measured_vs_published",
-    ),
-    "capray.reporting": (),
-    "capray.real.databases": (
-        "capray.addons.real_servers.database_lookup",
-        "capray._compat.database_tables.real_databases",
-    ),
-    "capray.simulation.lanes": ("capray.simulation.net.transport", "capray.simulation.net.lane"),
-    "capray.studies.elections": (
-        "capray.experiments.raft_elections",
-        "capray.sweep.study_framework.study",
-        "capray._compat.legacy_election_functions",
-    ),
-    "capray.studies.elections.page": (
-        "capray.experiments.raft_elections",
-        "capray.sweep.study_framework.study",
-        "capray._compat.legacy_election_functions",
-    ),
-    "capray.studies.elections.study": (
-        "capray.experiments.raft_elections",
-        "capray._compat.legacy_election_functions",
-    ),
-    "capray.studies.elections_page": (
-        "capray.experiments.raft_elections",
-        "capray.sweep.study_framework.study",
-        "capray._compat.legacy_election_functions",
-    ),
-    "capray.studies.ladder.page": (
-        "capray.experiments.ladder",
-        "capray.sweep.study_framework.study",
-    ),
-    "capray.studies.ladder_page": (
-        "capray.experiments.ladder",
-        "capray.sweep.study_framework.study",
-    ),
-    "capray.studies.pacelc.page": (
-        "capray.experiments.pacelc",
-        "capray.sweep.study_framework.study",
-    ),
-    "capray.studies.pacelc_page": (
-        "capray.experiments.pacelc",
-        "capray.sweep.study_framework.study",
-    ),
-    "capray.studies.partial": (),
-    "capray.studies.partial.page": (
-        "capray.experiments.partial_partitions",
-        "capray.sweep.study_framework.study",
-    ),
-    "capray.studies.speed": ("capray.addons.benchmarks",),
-    "capray.sweeping": (
-        "capray.commands.sweep_progress_and_report",
-        "capray.sweep.running.trial_replay",
-        "capray.plotting.results_directory",
-    ),
+    # These internal modules were added in version 0.2.0 or later.
+    "capray._compat.model_corrections": "capray.sweep.validity.model_corrections",
+    "capray.browser.runtime.machine_isolation": "capray.addons.browser.runtime.module_per_node",
+    "capray.commands.support.check_options": "capray.commands.support.check_command_options",
+    "capray.engines.git_status": "capray.user_files.git_status",
+    "capray.engines.sent_files": "capray.user_files.sent_files",
+    "capray.engines.user_files": "capray.user_files.module_files",
+    "capray.play.films": "capray.addons.play.animation",
+    "capray.play.films.film": "capray.addons.play.animation.recorder",
+    "capray.play.films.side_by_side_state": "capray.addons.play.animation.player_session",
+    "capray.play.site.key_moments": "capray.addons.play.site.story_events",
+    "capray.policies.common.transactions.rows": "capray.policies.common.transactions.mvcc_table",
+    "capray.policies.common.transactions.tcp_timeouts": "capray.policies.common.transactions.session_timeouts",
+    "capray.policies.mysql.detector": "capray.policies.mysql.failure_detector",
+    "capray.policies.mysql.group": "capray.policies.mysql.group_member",
+    "capray.policies.mysql.slots": "capray.policies.mysql.xcom_silent_member_delay",
+    "capray.policies.redis.connections": "capray.policies.redis.node_connections",
+    "capray.record.importers.column_roles": "capray.record.importers.column_mapping",
+    "capray.record.importers.columnar_buffer": "capray.record.importers.history_columns",
+    "capray.record.importers.sql_statements": "capray.record.importers.sql_statement_logs",
+    "capray.searching.application_claims": "capray.addons.searching.lock_and_transaction_checks",
+    "capray.sweep.code_strings": "capray.user_files.code_strings",
+    "capray.sweep.data_files": "capray.user_files.data_files",
+    "capray.sweep.growth": "capray.sweep.validity.matching",
+    "capray.sweep.last_digits": "capray.sweep.validity.row_comparison",
+    "capray.sweep.planned_faults": "capray.sweep.specification.workload_and_faults",
+    "capray.sweep.project_paths": "capray.user_files.project_paths",
+    "capray.sweep.replay_command": "capray.sweep.running.trial_replay",
+    "capray.sweep.resolved_trials": "capray.sweep.validity.matching",
+    "capray.sweep.shared_files": "capray.user_files.shared_files",
+    "capray.sweep.storage.changed_files": "capray.user_files.changed_files",
+    "capray.sweep.storage.resume_checks": "capray.sweep.validity.matching",
+    "capray.sweep.storage.source_notes": "capray.user_files.source_notes",
+    "capray.sweep.user_sources": "capray.user_files.user_sources",
+    "capray.why.decisive_moment": "capray.addons.why.root_cause_search",
 }

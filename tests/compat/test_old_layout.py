@@ -1,21 +1,25 @@
-"""The module paths of versions 0.11.0 and 0.12.0, which had other folders, give the current modules."""
+"""The module paths of the releases, which had other folders, give the current modules."""
 
 import pickle
+import re
 import sys
 from importlib import import_module
 
 import pytest
+from generators.doc_pages import ROOT
 from support.releases import git_grep
 
 import capray
 
+RELEASES = re.search(r"^RELEASES=\((.+)\)", (ROOT / ".ci/run").read_text(), re.MULTILINE)[1].split()
+
 
 @pytest.mark.extended
-@pytest.mark.parametrize("release", ["9c15311e", "aa2e3e1d"])
+@pytest.mark.parametrize("release", RELEASES)
 def test_every_module_of_the_release_is_a_current_module(release):
     files = git_grep(release, ["-l", ""], ["capray/*.py", ":!*/exercises/*", ":!*/__main__.py"])
     paths = [line.removeprefix(f"{release}:").removesuffix(".py") for line in files.splitlines()]
-    assert len(paths) > 1200
+    assert len(paths) > 100
     for path in paths:
         module = import_module(path.removesuffix("/__init__").replace("/", "."))
         assert sys.modules[module.__name__] is module

@@ -14,9 +14,10 @@ from generators.doc_pages import PAGES, ROOT, code_blocks
 import capray
 from capray._compat import imports
 from capray._compat.moved_definitions import GIVEN_AWAY
-from capray._compat.moved_modules import MOVED, SPLIT
+from capray._compat.moved_modules import MOVED
 from capray._compat.removed_constants import VALUES
 from capray._compat.renamed import RENAMED
+from capray._compat.split_modules import SPLIT
 from capray.measures.definition import Definition
 
 pytestmark = pytest.mark.extended
