@@ -1,15 +1,23 @@
 """A copy of a script runs in an empty folder, and an edit of one of its constants takes effect.
 
-The test of all copies takes long, so it runs only if CAPRAY_COPIES names an engine. `.ci/run reproduce`
-runs it against the installed package.
+A copy must give the script's result in `results/ci-NAME`. For a script without that directory,
+`stored_answers.json` has the digest and the answers of a smaller run. These tests take long, so they
+run only if CAPRAY_COPIES names an engine. `.ci/run reproduce` runs them against the installed package.
 
     CAPRAY_COPIES=local python -m pytest tests/experiments/test_script_copies.py
+
+After a deliberate change, this command rewrites that file for the named scripts, or for all:
+
+    python tests/experiments/test_script_copies.py [NAME ...]
 """
 
+import hashlib
 import json
 import os
+import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -25,6 +33,13 @@ pytestmark = [pytest.mark.extended, pytest.mark.timeout(1800)]
 RESULTS = Path(__file__).parents[2] / "results"
 ENGINE = os.environ.get("CAPRAY_COPIES")
 SIMULATED = sorted(scripts().keys() - {"differential"})  # That script needs real servers.
+STORED_RESULTS = {
+    name: path for name in SIMULATED if (path := RESULTS / f"ci-{name.replace('_', '-')}").exists()
+}
+WITHOUT_RESULT = [name for name in SIMULATED if name not in STORED_RESULTS]
+STORED_ANSWERS = Path(__file__).with_name("stored_answers.json")
+HOW_TO_STORE = "if that is meant, run `python tests/experiments/test_script_copies.py {}`"
+SMALL_RUN = ["--scale=ci", "--seeds=1", "--engine=local", "--json"]
 # The options with which a stored result was computed, apart from its scale.
 STORED_OPTIONS = {"raft_elections": ["--trials", "200", "--splits"]}
 # For each script, the options that select few trials, a constant before and after its edit, and
@@ -56,10 +71,12 @@ EDITS = {
     ),
 }
 
+only_on_request = pytest.mark.skipif(not ENGINE, reason="takes minutes: CAPRAY_COPIES=local")
+
 
 def python(folder, *arguments, exit_codes=(0,)):
     """Run Python in `folder`, and return its standard output."""
-    command = [sys.executable, "-B", *map(str, arguments)]
+    command = [sys.executable, *map(str, arguments)]
     ended = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert ended.returncode in exit_codes, ended.stderr
     return ended.stdout
@@ -76,28 +93,96 @@ def digest(directory):
     return capray.Results(directory).manifest()["digest"]
 
 
+def round_number(text):
+    """Keep six digits of a number, because the last ones can depend on the version of Python."""
+    return f"{round(float(text), 9):.6g}"
+
+
+def summarize_run(directory, printed):
+    """Return what is stored of a script that wrote `directory`, and `printed` with `--json`.
+
+    A study with a report of its own prints up to hundreds of answers, so their digest is stored. Any
+    other script prints all metrics, which would change with each new metric, so the answer and the
+    table of its report are stored instead.
+    """
+    summary = {"digest": digest(directory)}
+    if (file := directory / "script-answer.json").exists():
+        answer = json.loads(file.read_text(encoding="utf-8"))
+        table = [" | ".join(row) for row in answer["table"]]
+        return summary | {"answer": answer["text"].splitlines(), "table": table}
+    answers = [json.loads(line, parse_float=round_number) for line in printed.splitlines()]
+    hashed = hashlib.blake2b(json.dumps(answers).encode(), digest_size=16)
+    return summary | {"answers": len(answers), "digest_of_answers": hashed.hexdigest()}
+
+
+def load_answers():
+    return json.loads(STORED_ANSWERS.read_text(encoding="utf-8"))
+
+
+def store_answers(name):
+    """Run a script, and replace its entry in `STORED_ANSWERS`."""
+    with tempfile.TemporaryDirectory() as folder:
+        printed = python(folder, "-m", "capray", "experiment", name, *SMALL_RUN, "--out=out")
+        summary = summarize_run(Path(folder, "out"), printed)
+    old = load_answers()
+    new = {
+        it: entry for it, entry in sorted({**old, name: summary}.items()) if it in WITHOUT_RESULT
+    }
+    STORED_ANSWERS.write_text(json.dumps(new, indent=1) + "\n", encoding="utf-8")
+    print(f"{name}: {'unchanged' if old.get(name) == summary else 'changed'}")
+
+
+def run_original_on_trials_of_copy(name, folder):
+    """Let the original script resume the trials in `folder`/out, and return what it prints.
+
+    A sweep resumes only results of the same specification, so this also compares the two plans.
+    """
+    manifest = capray.Results(folder / "out").manifest()
+    if manifest["spec"].get("study"):
+        manifest["spec"]["study"] = name
+        del manifest["sources"]["mine.py"]
+    directory = folder / "original/out"
+    directory.mkdir(parents=True)
+    (directory / "manifest.json").write_text(json.dumps(manifest), encoding="utf-8")
+    shutil.copy(folder / "out/trials.jsonl", directory)
+    printed = python(directory.parent, "-m", "capray", "experiment", name, *SMALL_RUN, "--out=out")
+    assert not (directory / "ran_on.jsonl").exists(), "the original has simulated further trials"
+    return printed
+
+
 @pytest.mark.ray
-@pytest.mark.skipif(not ENGINE, reason="takes several minutes: CAPRAY_COPIES=local")
-@pytest.mark.parametrize("name", SIMULATED)
-def test_a_copy_gives_the_values_of_the_original(name, tmp_path):
+@only_on_request
+@pytest.mark.parametrize("name", STORED_RESULTS)
+def test_a_copy_gives_the_stored_result(name, tmp_path):
     copy_script(name, tmp_path)
-    stored = RESULTS / f"ci-{name.replace('_', '-')}"
-    if stored.exists():
-        options = ["--scale=ci", f"--engine={ENGINE}", *STORED_OPTIONS.get(name, ())]
-        python(tmp_path, "mine.py", *options, "--out=copy")
-        assert digest(tmp_path / "copy") == digest(stored)
-        return
-    options = ["--scale=ci", "--seeds=1", "--engine=local", "--json"]
-    copied = python(tmp_path, "mine.py", *options, "--out=copy")
-    original = python(tmp_path, "-m", "capray", "experiment", name, *options, "--out=original")
-    assert digest(tmp_path / "copy") == digest(tmp_path / "original")
-    assert copied.replace("copy", "original") == original.replace("copy", "original")
+    options = ["--scale=ci", f"--engine={ENGINE}", *STORED_OPTIONS.get(name, ())]
+    python(tmp_path, "mine.py", *options, "--out=out")
+    stored = STORED_RESULTS[name]
+    assert digest(tmp_path / "out") == digest(stored), (
+        f"if that is meant, run the command in results/{stored.name}/manifest.json with --fresh"
+    )
+
+
+@only_on_request
+@pytest.mark.parametrize("name", WITHOUT_RESULT)
+def test_a_copy_gives_the_stored_answers_and_the_output_of_the_original(name, tmp_path):
+    copy_script(name, tmp_path)
+    printed = python(tmp_path, "mine.py", *SMALL_RUN, "--out=out")
+    summary = summarize_run(tmp_path / "out", printed)
+    assert summary == load_answers().get(name), HOW_TO_STORE.format(name)
+    original = run_original_on_trials_of_copy(name, tmp_path)
+    assert original.splitlines() == printed.splitlines()
+    assert summarize_run(tmp_path / "original/out", original) == summary
+
+
+def test_exactly_the_scripts_without_a_stored_result_have_stored_answers():
+    assert list(load_answers()) == WITHOUT_RESULT, HOW_TO_STORE.format("[NAME ...]")
 
 
 @pytest.mark.parametrize("name", EDITS)
 def test_an_edited_constant_changes_the_values_and_their_comparison_is_true(name, tmp_path):
     selection, old, new, changed = EDITS[name]
-    options = ["--scale=ci", "--seeds=1", "--engine=local", "--json", *selection.split()]
+    options = [*SMALL_RUN, *selection.split()]
     original = python(tmp_path, "-m", "capray", "experiment", name, *options, "--out=a")
     copy_script(name, tmp_path, old, new)
     edited = python(tmp_path, "mine.py", *options, "--out=b")
@@ -145,3 +230,13 @@ def test_a_syntax_error_in_one_script_leaves_the_others_in_the_list(tmp_path, mo
         "broken": "The script has a syntax error in line 1.",
         "whole": "Does it work?",
     }
+
+
+if __name__ == "__main__":
+    names = sys.argv[1:] or WITHOUT_RESULT
+    if unknown := [name for name in names if name not in WITHOUT_RESULT]:
+        accepted = ", ".join(WITHOUT_RESULT)
+        print(f"script: {unknown[0]!r} is not accepted; it takes {accepted}", file=sys.stderr)
+        sys.exit(2)
+    for name in names:
+        store_answers(name)

@@ -1,9 +1,13 @@
-"""`.ci/run` reports every failed step, and the parts of its long tests omit nothing."""
+"""`.ci/run` reports every failed step, fits the machine, and omits none of the long tests."""
 
+import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
+import time
+from itertools import accumulate
 
 import pytest
 import yaml
@@ -12,24 +16,36 @@ from generators.doc_pages import ROOT, code_blocks
 SCRIPT = (ROOT / ".ci/run").read_text()
 
 
-def run_with_stubs(folder, failing_command, *steps):
-    """Run the script with programs that do nothing, and of which one command fails."""
+needs_bash = pytest.mark.skipif(sys.platform != "linux", reason="the script needs a recent bash")
+EIGHT_STEPS = ["lint", "types", "docs", "releases", "bounds", "floors", "paths", "tests"]
+
+
+def prepare_stubs(folder, failing_command="", cores=2, gb=100, step_bodies=None):
+    """Return the options of `subprocess.run` for the script with programs that do nothing.
+
+    One command fails, and `step_bodies` replaces the code of steps.
+    """
     programs = folder / ".venv/bin"
     programs.mkdir(parents=True)
     for name in ("python3", "python", "pip", "uv", "ruff", "mypy"):
-        (programs / name).write_text(f'#!/bin/sh\ntest "{name} $*" != "{failing_command}"\n')
+        (programs / name).write_text(
+            f'#!/bin/sh\ncase "$*" in *usable_cpus*) echo {cores} {gb} ;; esac\n'
+            f'test "{name} $*" != "{failing_command}"\n'
+        )
         (programs / name).chmod(0o755)
+    stubs = "".join(f"step_{name}() {{ {body}; }}\n" for name, body in (step_bodies or {}).items())
     (folder / ".ci").mkdir()
-    (folder / ".ci/run").write_text(SCRIPT)
-    command, environment = (
-        ["bash", folder / ".ci/run", *steps],
-        {"PATH": f"{programs}:/usr/bin:/bin"},
-    )
-    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    (folder / ".ci/run").write_text(SCRIPT.replace("\nsteps=()", f"\n{stubs}steps=()"))
+    return {"cwd": folder, "env": {"PATH": f"{programs}:/usr/bin:/bin"}, "text": True}
+
+
+def run_with_stubs(folder, failing_command, *steps, **stubs):
+    options = prepare_stubs(folder, failing_command, **stubs)
+    return subprocess.run(["bash", ".ci/run", *steps], capture_output=True, check=False, **options)
 
 
 @pytest.mark.repeats
-@pytest.mark.skipif(sys.platform != "linux", reason="the script needs a recent bash")
+@needs_bash
 @pytest.mark.parametrize(
     ("failing_command", "steps", "status", "last_line"),
     [
@@ -49,10 +65,77 @@ def test_a_failure_of_any_command_fails_the_run(
     assert last_line in (done.stdout or done.stderr).splitlines()[-1]
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="the script needs a recent bash")
+@needs_bash
 def test_the_run_ends_with_the_result_and_time_of_each_step(tmp_path):
     output = run_with_stubs(tmp_path, "mypy ", "lint", "types").stdout
     assert re.search(r"Time \(s\)\nlint +passed +\d+\ntypes +FAILED +\d+\n====.*\n$", output)
+
+
+@pytest.mark.repeats
+@needs_bash
+@pytest.mark.parametrize(
+    ("cores", "gb", "steps", "expected"),
+    [
+        (8, 100, EIGHT_STEPS, 8),
+        (2, 100, EIGHT_STEPS, 2),
+        (1, 100, EIGHT_STEPS, 1),
+        (8, 100, EIGHT_STEPS[:3], 3),
+        (8, 13, EIGHT_STEPS, 4),
+        (8, 13, ["actors", *EIGHT_STEPS], 2),
+        (8, 2, ["actors", *EIGHT_STEPS], 1),
+    ],
+)
+def test_the_number_of_parallel_steps_follows_the_cores_and_the_memory(
+    tmp_path, cores, gb, steps, expected
+):
+    # A step ends only after the expected number of steps have started.
+    body = f"""echo start >> events
+        for _ in {{1..999}}; do (($(grep -c start events) >= {expected})) && break; sleep 0.01; done
+        sleep 0.05; echo end >> events"""
+    bodies = dict.fromkeys(steps, body) | {"survival": "echo alone >> events"}
+    done = run_with_stubs(tmp_path, "", "survival", *steps, cores=cores, gb=gb, step_bodies=bodies)
+    assert done.returncode == 0
+    *events, last = (tmp_path / "events").read_text().split()
+    assert last == "alone"
+    assert events.count("end") == len(steps)
+    assert max(accumulate(1 if event == "start" else -1 for event in events)) == expected
+
+
+@pytest.mark.repeats
+@needs_bash
+@pytest.mark.parametrize("cores", [2, 1, 8])
+def test_a_failed_step_does_not_stop_the_others(tmp_path, cores):
+    bodies = dict.fromkeys(EIGHT_STEPS, "true") | {"types": "false; true"}
+    done = run_with_stubs(tmp_path, "", *EIGHT_STEPS, cores=cores, step_bodies=bodies)
+    assert done.returncode == 1
+    assert done.stdout.endswith("These steps failed: types\n")
+
+
+@pytest.mark.repeats
+@needs_bash
+@pytest.mark.parametrize("cores", [2, 1, 8])
+def test_ctrl_c_ends_the_running_steps_and_starts_no_other(tmp_path, cores):
+    # Like pytest, the command handles the signal and then exits with a code of its own.
+    body = """bash -c 'trap "echo interrupted >> events; exit 2" INT; echo start >> events
+        for _ in {1..600}; do sleep 0.05; done'"""
+    steps = ["actors", *EIGHT_STEPS, "survival"]
+    options = prepare_stubs(tmp_path, cores=cores, step_bodies=dict.fromkeys(steps, body))
+    events = tmp_path / "events"
+    events.touch()
+    with subprocess.Popen(["bash", ".ci/run", *steps], start_new_session=True, **options) as run:
+        while events.read_text().count("start") < cores and run.poll() is None:
+            time.sleep(0.01)
+        os.killpg(run.pid, signal.SIGINT)
+    assert run.returncode == 130
+    assert events.read_text().split() == ["start"] * cores + ["interrupted"] * cores
+
+
+def test_the_workflow_and_the_manual_use_the_same_version_of_each_action():
+    files = [ROOT / ".github/workflows/ci.yml", *ROOT.glob("docs/*.md")]
+    text = "\n".join(file.read_text(encoding="utf-8") for file in files)
+    used = set(re.findall(r"uses: (\S+)@(\S+)", text))
+    assert used
+    assert sorted(used) == sorted(dict(used).items())
 
 
 def test_the_workflow_runs_every_step_and_every_part():

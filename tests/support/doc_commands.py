@@ -55,12 +55,12 @@ class Call(NamedTuple):
 
 def record_calls(page: Path, folder: Path, shell: str = "bash") -> list[Call]:
     """Run the page's shell blocks in `folder` with stand-ins for the programs, and list the calls."""
-    for name in _PROGRAMS:
-        for place in ("bin", ".venv/bin", ".venv-c/bin"):
-            path = folder / place / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(_STAND_IN)
-            path.chmod(0o755)
+    places = ("bin", ".venv/bin", ".venv-c/bin")
+    programs = [folder / place / name for place in places for name in _PROGRAMS]
+    for program in (*programs, folder / ".ci/run"):
+        program.parent.mkdir(parents=True, exist_ok=True)
+        program.write_text(_STAND_IN)
+        program.chmod(0o755)
     log = folder / f"calls.{shell}"
     log.unlink(missing_ok=True)
     text = "\n".join(block.text for block in code_blocks(page) if block.language == "sh")
