@@ -108,13 +108,19 @@ def describe_curves(
         describe_unsettled_trials(rows, with_example=False) if may_hide_first_loss(rows) else "",
     ]
 
+    first_scenario, differences = _compare_scenarios(axes, conditions.partition)
+
     def assemble(
         source: str, anomalies: Sequence[str], opening: str = "Points are", is_brief: bool = False
     ) -> list[str]:
         scenario = (
             conditions.period,
             *fixed,
-            *_describe_scenario(axes, is_brief),
+            *first_scenario,
+            *_describe_differences(differences, is_brief),
+            *(
+                () if is_brief else _describe_logs(rows)
+            ),  # A report says this with its first figure.
             _describe_faults(rows),
         )
         seeds = _describe_seeds(seed_counts, has_medians, opening)
@@ -179,17 +185,24 @@ def _find_unplotted_anomalies(
     return find_hidden_trials(rows, names, lambda row, kind: (row["label"], kind) in shown)
 
 
-def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
+def _compare_scenarios(
+    axes: Sequence[CurveAxis], whole_partition: str
+) -> tuple[list[str], dict[str, dict[str, str]]]:
     """Describe the first dimension's partition and workload, and those of the others that differ.
 
-    A brief description says only that they differ.
+    `whole_partition` describes the partition of all trials. Returns the sentences on the first
+    dimension, and the clauses on the others by dimension and topic.
     """
     by_noun: dict[str, list[Row]] = {}
     for axis in axes:
         by_noun.setdefault(axis.noun, []).extend(axis.rows)
+
+    def describe_partition(rows: Sequence[Row]) -> str:
+        return whole_partition if len(by_noun) == 1 else describe_conditions(rows).partition
+
     sentences: list[str] = []
     differences: dict[str, dict[str, str]] = {}
-    for topic, describe in (("partition", _describe_partition), ("workload", describe_workload)):
+    for topic, describe in (("partition", describe_partition), ("workload", describe_workload)):
         texts = {noun: text for noun, rows in by_noun.items() if (text := describe(rows))}
         first = next(iter(texts.values()), "")
         sentences += re.split(r"(?<=\.) (?=The )", first)  # Results may share only some of them.
@@ -197,17 +210,19 @@ def _describe_scenario(axes: Sequence[CurveAxis], is_brief: bool) -> list[str]:
             if text != first:
                 clause = text[0].lower() + text[1:].removesuffix(".")
                 differences.setdefault(noun, {})[topic] = clause
-    for noun, clauses in differences.items():
-        if is_brief:
-            sentences.append(f"The plots by {noun} have a different {' and '.join(clauses)}.")
-        else:
-            sentences.append(f"In the plots by {noun}, {', and '.join(clauses.values())}.")
-    if not is_brief:  # A report says this with its first figure.
-        sentences += [
-            f"{name} has a leader for each key, so the partition may isolate only some leaders."
-            for name in _name_logs(row for rows in by_noun.values() for row in rows)
-        ]
-    return sentences
+    return sentences, differences
+
+
+def _describe_differences(
+    differences: Mapping[str, Mapping[str, str]], is_brief: bool
+) -> list[str]:
+    """Return a sentence for each dimension that differs. A brief one names only the topics."""
+    return [
+        f"The plots by {noun} have a different {' and '.join(clauses)}."
+        if is_brief
+        else f"In the plots by {noun}, {', and '.join(clauses.values())}."
+        for noun, clauses in differences.items()
+    ]
 
 
 def describe_missing_values(
@@ -333,15 +348,14 @@ def _describe_source(manifest: Manifest, rows: Sequence[Row], subject: str) -> s
     return describe_real_servers(rows) or sources.get(manifest.get("kind", ""), "")
 
 
-def _describe_partition(rows: Sequence[Row]) -> str:
-    return describe_conditions(rows).partition
-
-
-def _name_logs(rows: Iterable[Row]) -> list[str]:
+def _describe_logs(rows: Iterable[Row]) -> list[str]:
     """Name the partitioned databases that are logs, in which each key has its own leader."""
     logs = (row for row in rows if row["duration_us"] and row.get("reader_lag_us") is not None)
     profiles = map(registered_profile, {str(row.get("policy", "")) for row in logs})
-    return sorted(profile.title for profile in profiles if profile.leader)
+    return [
+        f"{name} has a leader for each key, so the partition may isolate only some leaders."
+        for name in sorted(profile.title for profile in profiles if profile.leader)
+    ]
 
 
 def describe_workload(rows: Sequence[Row]) -> str:

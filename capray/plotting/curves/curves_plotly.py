@@ -279,7 +279,7 @@ def line_traces(panel: Panel, line: CurveLine, value_ticks: Sequence[Tick]) -> l
     others = [
         (tick.position, estimate.mean / metric.divisor, name_trial(trial), "", trial)
         for group in (panel.singles, panel.real_points)
-        for tick, estimate, [trial], _ in group.get(line.label, ())
+        for tick, estimate, [trial], *_ in group.get(line.label, ())
     ]
     for point in panel.censored.get(line.label, ()):
         tick, censored, trials = point

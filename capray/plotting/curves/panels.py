@@ -18,7 +18,7 @@ from capray.common.theme import format_duration
 from capray.common.vocabulary import metric_column
 from capray.errors import invalid_value
 from capray.measures.findings import unit_of
-from capray.measures.readings import combine, read, word
+from capray.measures.readings import Kind, combine, read, word
 from capray.plotting.curves.axes import (
     NODES,
     CurveAxis,
@@ -145,10 +145,11 @@ class CurvePoint(NamedTuple):
     estimate: Estimate
     trials: Sequence[Row]
     is_median: bool = False
+    kind: Kind | None = None  # Whether the value is exact or a bound. None asks the trials.
 
     def growth_mark(self, metric: Metric) -> str:
         """Return the arrow of a value that is only a lower or an upper bound, or ""."""
-        return BOUND_ARROWS.get(read_point(self.trials, metric.column).kind, "")
+        return BOUND_ARROWS.get(self.kind or read_point(self.trials, metric.column).kind, "")
 
 
 class CensoredPoint(NamedTuple):
@@ -549,7 +550,8 @@ def build_panel(axis: CurveAxis, metric: Metric, statistic: str = "mean") -> Pan
             if summary.mean:
                 is_median = statistic == "median"
                 centre = summary.spread if is_median else summary.mean
-                point = CurvePoint(tick, centre, trials, is_median)
+                kind = read_point(trials, metric.column).kind
+                point = CurvePoint(tick, centre, trials, is_median, kind)
                 points.setdefault(label, []).append(point)
             if summary.censored or summary.is_distinct:
                 singles.setdefault(label, []).extend(_single_points(tick, summary))
@@ -628,7 +630,7 @@ def _csv_lines(
         for tick, trials in sorted(axis.trials[line.label].items())
     ]
     for group in (panel.singles, panel.real_points):
-        for tick, estimate, [trial], _ in group.get(line.label, ()):
+        for tick, estimate, [trial], *_ in group.get(line.label, ()):
             suffix = f", seed {trial['seed']}" if group is panel.singles else ", real"
             numbers = (*estimate, 0, 0, None, None, None, "trial" if is_drawn else "nothing")
             entries.append((tick, suffix, [trial], numbers))

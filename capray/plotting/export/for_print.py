@@ -7,14 +7,13 @@ cover more cluster sizes and partition durations than its figure shows.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
-
-import plotly.graph_objects as go
+from typing import TYPE_CHECKING
 
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.common.theme import DARK, LIGHT
 from capray.plotting.captions.display_names import add_display_names, variants_of
+from capray.plotting.curves.axes import DURATION, NODES, value_with_most
 from capray.plotting.curves.correction_notes import note_corrections
 from capray.plotting.curves.curves_svg import LEAST_WIDTH, draw_curves_svg
 from capray.plotting.curves.panels import (
@@ -24,6 +23,7 @@ from capray.plotting.curves.panels import (
     Curves,
     build_curves,
     curves_as_csv,
+    metric_for,
 )
 from capray.plotting.curves.trade_off.metric_paths import (
     build_metric_paths,
@@ -31,7 +31,6 @@ from capray.plotting.curves.trade_off.metric_paths import (
 )
 from capray.plotting.drawing.canvas import render_svg_versions
 from capray.plotting.export.paper_fit import draw_curves_for_paper
-from capray.plotting.figures.interactive.sweep_figures import plot_detail_figures
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.plotting.headline_figure.by_duration import (
     ACROSS,
@@ -55,7 +54,11 @@ from capray.plotting.over_time.time_curves import (
     time_curves_as_csv,
 )
 from capray.plotting.over_time.time_svg import draw_time_svg
-from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS, SUMMARY
+from capray.plotting.pages.report_sections.labels_and_captions import (
+    CAPTIONS,
+    SUMMARY,
+    select_measure_columns,
+)
 from capray.plotting.points.cap_points import STALE
 from capray.plotting.points.curve_points import summarize_point
 from capray.plotting.points.default_point import default_size_and_duration
@@ -118,8 +121,8 @@ def build_print_figures(
     x: str = "",
     by: str = "",
     curves: Curves | None = None,
-) -> tuple[dict[str, Any], dict[str, str]]:
-    """Return a sweep's figures (plotly or SVG) by name, and their data as CSV by the same names.
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return a sweep's figures as SVG by name, and their data as CSV by the same names.
 
     `width` is the available width in pixels. Without a width, the bar figure is returned in four
     versions (light and dark, each wide and narrow), and the line plots in two (light and dark). The
@@ -131,8 +134,10 @@ def build_print_figures(
     nodes, length = default_size_and_duration(manifest, normalized)
     summary = summarize_partition(normalized, nodes, length, deadline_us, manifest)
     svgs = _draw_headline(summary, width)
-    drawn: dict[str, Any] = {
-        name: go.Figure(figure) for name, figure in plot_detail_figures(normalized).items()
+    shown = [(rows, manifest)]
+    drawn = {
+        name: _draw_for_width(note_corrections(every_metric, shown), width)
+        for name, every_metric in _build_metric_curves(normalized, manifest, nodes, length).items()
     }
     lengths = durations_by_size(normalized)[nodes]
     summaries = [
@@ -155,7 +160,6 @@ def build_print_figures(
         numbers[name] = as_csv(
             normalized, [column for column in columns if column != "linearizable"]
         )
-    shown = [(rows, manifest)]
     curves = curves or note_corrections(build_curves(normalized, manifest, x=x, by=by), shown)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
@@ -171,6 +175,29 @@ def build_print_figures(
         numbers["over-time"] = time_curves_as_csv([over_time])
         svgs |= _draw_over_time(note_outdated_counts(over_time, shown), width)
     return {**svgs, **drawn}, numbers
+
+
+def _build_metric_curves(
+    rows: Sequence[Row], manifest: Manifest, nodes: int, length: str
+) -> dict[str, Curves]:
+    """Return the curves of the summary table's metrics by duration and by cluster size.
+
+    `lengths` holds the size `nodes` fixed. `sizes` holds the partition duration fixed that has the
+    most sizes, which is `length` if there is a tie. An axis with a single value gets no figure.
+    """
+    partitioned = [row for row in rows if row["duration_us"]] or rows
+    length = value_with_most(partitioned, DURATION, NODES, length)
+    figures = {}
+    for name, x, noun, own in (
+        ("lengths", DURATION, "partition duration", [row for row in rows if row[NODES] == nodes]),
+        ("sizes", NODES, "cluster size", [row for row in rows if row[DURATION] == length]),
+    ):
+        metrics = [metric_for(it.column, own[:1]) for it in select_measure_columns(own)]
+        if metrics and len({row[x] for row in own}) > 1:
+            figures[name] = build_curves(
+                own, manifest, metrics, f"Metrics by {noun}", x=x, overlay=True
+            )
+    return {name: curves for name, curves in figures.items() if curves.panels}
 
 
 def _draw_headline(summary: PartitionSummary, width: int) -> dict[str, str]:

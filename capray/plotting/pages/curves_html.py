@@ -16,9 +16,9 @@ DESKTOP = 1040  # pixels
 OWN_PAGE = 830  # With this width, the text stays legible in a window of half a screen.
 
 
-def curves_as_html(curves: Curves) -> str:
+def curves_as_html(curves: Curves, anchor: str = "curves") -> str:
     """Return the drawing and its caption."""
-    return with_caption(_draw(curves, DESKTOP), curves.caption + HINT)
+    return with_caption(_draw(curves, DESKTOP), curves.caption + HINT, anchor)
 
 
 def _draw(curves: Curves, width: int) -> str:
@@ -33,9 +33,9 @@ def with_caption(drawn: str, text: str, anchor: str = "curves") -> str:
     return f"<figure class=curves id={anchor}>{drawn}{caption}</figure>"
 
 
-def curves_in_report(curves: Curves) -> str:
+def curves_in_report(curves: Curves, anchor: str = "curves") -> str:
     """Return the figure with a short caption, and the rest of its caption as folded notes."""
-    figure = curves_as_html(curves._replace(caption=curves.caption_in_report))
+    figure = curves_as_html(curves._replace(caption=curves.caption_in_report), anchor)
     return figure + folded_notes(curves.folded_notes)
 
 

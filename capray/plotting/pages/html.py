@@ -28,13 +28,10 @@ from capray.common.theme import make_units_nonbreaking
 
 LESSON = "lesson.html"  # the lesson of `capray play`, which is written beside a sweep's report
 INSIDE = {  # short descriptions of the sections, for folded headings and for links
-    "times": "the time until requests succeed again",
-    "by-0": "with a menu that chooses the metric",
     "single": "with the outcome of each request over time",
     "theorem": "what it predicts for each configuration",
     "numbers": "one row for each configuration",
-    "lengths": "with a menu that chooses the metric",
-    "sizes": "with a menu that chooses the metric",
+    "further": "with a menu that chooses the metric",
     "allowed": "the highest availability that any protocol could reach",
     "trials": "a sortable table with the command that replays each trial",
     "definitions": "each metric with its definition and its source",

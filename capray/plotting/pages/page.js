@@ -101,6 +101,9 @@
     when(box, () => draw(box));
   }
 
+  // ---- A menu chooses the metric of the further curves.
+  function showMetric() { put({'chosen-metric': read('metrics')[$('metric').selectedIndex]}); }
+
   // ---- A single trial is drawn when the user selects it.
   const pick = $('trial-pick');
   async function showTrial() {
@@ -246,9 +249,6 @@
     if (!inner) { unfold($('trials')); $('trials').scrollIntoView({behavior: 'smooth'}); }
     reset(wanted.columns ? meta.coordinates.concat(wanted.columns.filter(name => columns[name])) : meta.columns.slice());
     Object.assign(state.pick, wanted.pick || {}); state.cut = wanted.cut || '';
-    const box = wanted.figure && $(wanted.figure), menus = box && box.layout && box.layout.updatemenus;
-    const chosen = menus && menus.length && /^(\d+) nodes$/.exec(menus[0].buttons[menus[0].active].label);
-    if (chosen) state.pick.nodes = chosen[1];
     render();
   }
 
@@ -295,6 +295,8 @@
   });
   if (length) { length.onchange = () => { wanted = length.value; showCut(); }; size.onchange = showCut; }
   if ($('time-size')) $('time-size').onchange = showTimeSize;
+  if ($('metric')) $('metric').onchange = showMetric;
+  when($('metric'), showMetric);
   if (pick) pick.onchange = showTrial;
   if ($('closer')) $('closer').addEventListener('toggle', showTrial);
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));

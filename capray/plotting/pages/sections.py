@@ -1,6 +1,6 @@
 """Build the HTML sections that several reports share.
 
-These are a figure with its caption, the instructions for reproducing the results, and the
+These are the caption of a figure, the instructions for reproducing the results, and the
 definitions of the metrics.
 """
 
@@ -9,16 +9,13 @@ from __future__ import annotations
 import html
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.plotting.captions.unsettled_trials import summarize_unsettled_trials
 from capray.plotting.curves.caption import describe_real_servers
-from capray.plotting.figures.interactive.sweep_figures import length_axis
-from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
-from capray.plotting.pages.html import collapsible_section, embed_plot
+from capray.plotting.pages.html import collapsible_section
 from capray.plotting.pages.report_sections.labels_and_captions import (
     CAPTIONS,
     DEFINITIONS,
@@ -65,25 +62,10 @@ KINDS = {
 }
 
 
-def figure_section(name: str, figure: Mapping[str, Any], fold: bool = False) -> str:
-    """Return an HTML section with a figure, its heading and its caption. `fold` collapses it."""
-    titled = figure["layout"]["title"]["text"]
-    drawn = (
-        figure_as_html(name, figure)[1]
-        if titled
-        else embed_plot(name, figure, adapt_for_phone(figure))
-    )
-    body = drawn + caption(name)
-    heading = CAPTIONS[name].heading
-    if fold:
-        return collapsible_section(name, heading, body)
-    return f"<section id={name}><h2>{html.escape(heading)}</h2>{body}</section>"
-
-
 def caption(name: str) -> str:
     """Return the HTML caption of the figure `name`, with links to its data and its definitions."""
     figure_caption = CAPTIONS[name]
-    wanted = json.dumps({"columns": figure_caption.columns, "figure": f"fig-{name}"})
+    wanted = json.dumps({"columns": figure_caption.columns})
     defined = dict.fromkeys(
         definition.measure
         for column in figure_caption.columns
@@ -110,7 +92,9 @@ def run_section(rows: Sequence[Row], manifest: Manifest) -> str:
     filled = normalize_rows(rows)
     shapes = dict.fromkeys(row["shape"] for row in filled if row["shape"] != "none")
     if shapes:
-        details["partition durations"] = ", ".join(length_axis(filled).values)
+        lengths = sorted({(row["duration_us"], row["duration"]) for row in filled})
+        texts = dict.fromkeys(text if us else "no partition" for us, text in lengths)
+        details["partition durations"] = ", ".join(texts)
     details["partition topologies"] = ", ".join(shapes) or "none"
     untouched = sum(row.get("fault_touched_nothing") is True for row in rows)
     if untouched:

@@ -6,8 +6,8 @@ report while the sweep is running.
 
 The page is meant to stay below 10 MB, of which the compressed plotly.js takes 2 MB. The table of
 trials is limited to `trial_table.TABLE_BYTES` before compression. The single trials are limited to
-`trial_section.TRIAL_BYTES`, but one trial is always included, whatever its size. Custom figures
-have no limit.
+`trial_section.TRIAL_BYTES`, but one trial is always included, whatever its size. The curves of further
+metrics end once they exceed `further_metrics.FIGURE_BYTES`. Custom figures have no limit.
 """
 
 from __future__ import annotations
@@ -23,22 +23,17 @@ from capray.plotting.captions.conditions import CONDITION_COLUMNS
 from capray.plotting.captions.display_names import add_display_names, display_names_of, variants_of
 from capray.plotting.curves.correction_notes import correction_paragraph
 from capray.plotting.curves.panels import Curves, build_curves
-from capray.plotting.figures.interactive import sweep_figures as plots
-from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
-from capray.plotting.figures.interactive.outage_vs_timeout import (
-    is_timeout_sweep,
-    plot_outage_vs_timeout,
-)
 from capray.plotting.headline_figure.by_duration import draw_bound_panels
 from capray.plotting.headline_figure.summary_by_database import (
     PartitionSummary,
     summarize_each_size,
 )
 from capray.plotting.pages.curves_html import curves_in_report
-from capray.plotting.pages.figure_html import adapt_for_phone, figure_as_html
-from capray.plotting.pages.html import LESSON, Status, collapsible_section, embed_plot, write_page
+from capray.plotting.pages.figure_html import figure_as_html
+from capray.plotting.pages.html import LESSON, Status, collapsible_section, write_page
 from capray.plotting.pages.report_sections.first_screen import SweepOverview, build_sweep_overview
-from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS, MENU_CAPTION
+from capray.plotting.pages.report_sections.further_metrics import further_metrics_section
+from capray.plotting.pages.report_sections.labels_and_captions import CAPTIONS
 from capray.plotting.pages.report_sections.theory_section import theorem_section
 from capray.plotting.pages.report_sections.trial_section import trial_section
 from capray.plotting.pages.report_sections.trial_table import (
@@ -51,13 +46,11 @@ from capray.plotting.pages.report_sections.trial_table import (
 from capray.plotting.pages.sections import (
     caption,
     definitions_section,
-    figure_section,
     run_section,
     summarize_engines,
 )
 from capray.plotting.pages.stored_answer import StoredAnswer, load_stored_answer
 from capray.plotting.points.cap_points import LARGEST
-from capray.plotting.points.curve_dimensions import describe_setting
 from capray.plotting.points.default_point import default_size_and_duration
 from capray.plotting.points.plot_series import (
     deadline_of,
@@ -96,7 +89,6 @@ DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_
 NEW = (
     f"<p>New to the CAP theorem? <a href={LESSON}>Play the lesson</a>, which takes two minutes.</p>"
 )
-BY = f"{{drawn}}<p class=caption>{MENU_CAPTION}</p>"
 
 
 def _choose_drawn_columns(names: Iterable[str]) -> list[str]:
@@ -152,14 +144,8 @@ def write_report(
     normalized = normalize_rows(add_display_names(rows, manifest))
     curves = curves or build_curves(normalized, manifest, x=x, by=by)
     overview = build_sweep_overview(normalized, manifest, curves.varies)
-    plotted = {
-        row[0].axis.name: [side.metric.column for panel in row for side in panel.drawn]
-        for row in curves.panels[:1]
-    }
-    further = plots.plot_detail_figures(normalized, overview.shown, plotted)
     sections = {
         "curves": _curves(curves),
-        **_timeout_section(normalized, manifest),
         "single": trial_section(
             _with_display_names(trials, manifest),
             notes=notes,
@@ -169,8 +155,7 @@ def write_report(
         ),
         "theorem": theorem_section(normalized, manifest, overview.shown),
         "numbers": overview.numbers(),
-        **_setting_sections(normalized, overview.shown),
-        **{name: figure_section(name, figure, fold=True) for name, figure in further.items()},
+        "further": further_metrics_section(normalized, manifest, curves, x, by),
         "allowed": _limits_section(normalized, overview),
         "trials": table,
         "definitions": definitions_section(),
@@ -195,7 +180,6 @@ def write_early_report(
     overview = build_sweep_overview(normalized, manifest, curves.varies)
     sections = {
         "curves": _curves(curves),
-        **_timeout_section(normalized, manifest),
         "single": trial_section(trials, light=True),
         "numbers": overview.numbers(),
         "run": run_section(normalized, manifest),
@@ -208,29 +192,6 @@ def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
     places = [(row.get("label"), row.get("nodes"), row.get("duration")) for row in rows]
     runs = Counter(places)
     return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
-
-
-def _timeout_section(tidied: Sequence[Row], manifest: Manifest) -> dict[str, str]:
-    """Return the section on failover times by its name, or an empty dictionary unless the sweep
-    varies timing settings and has a partition longer than the clients' timeout.
-    """
-    if not is_timeout_sweep(manifest):
-        return {}
-    times = plot_outage_vs_timeout(tidied, deadline_of(manifest))
-    return {} if times is None else {"times": figure_section("times", times)}
-
-
-def _setting_sections(tidied: Sequence[Row], shown: tuple[int, str]) -> dict[str, str]:
-    """Return a folded section with every metric for each setting that the sweep varies."""
-    rows = [row for row in tidied if (row["nodes"], row["duration"]) == shown]
-    return {
-        f"by-{i}": collapsible_section(
-            f"by-{i}",
-            f"Every metric by {describe_setting(name.replace(' ', '_'))[0]}",
-            BY.format(drawn=embed_plot(f"by-{i}", figure, adapt_for_phone(figure))),
-        )
-        for i, (name, figure) in enumerate(plot_measures_vs_settings(rows).items())
-    }
 
 
 def _curves(curves: Curves) -> str:

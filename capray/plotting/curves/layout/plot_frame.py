@@ -355,7 +355,11 @@ class PlotFrame:
         for point in points if self.figure.in_page else ():
             if point.trials:
                 text = f"{name}: {format_point(point, panel.metric)}"
-                self._add_tooltip(*self._place(panel, point), panel, point.trials, text)
+                if point.estimate.trials < len(point.trials):
+                    missing = describe_missing(point.trials, panel.metric.column)
+                else:
+                    missing = ""
+                self._add_tooltip(*self._place(panel, point), point.trials, text, missing)
 
     def _write_note(self, x: float, y: float, note: PointNote) -> None:
         if note.is_arrow:
@@ -448,17 +452,18 @@ class PlotFrame:
                 self.write(place, y + 3.2, text, NOTE_SIZE, "ink", anchor)
             if self.figure.in_page:
                 text = f"{name}: {describe_wait([point], panel.metric)}"
-                self._add_tooltip(x, y, panel, point.trials, text)
+                missing = describe_missing(point.trials, panel.metric.column)
+                self._add_tooltip(x, y, point.trials, text, missing)
 
     def _add_tooltip(
-        self, x: float, y: float, panel: Panel, trials: Sequence[Row], text: str
+        self, x: float, y: float, trials: Sequence[Row], text: str, missing: str
     ) -> None:
         """Add an invisible circle that describes a point, and that lists its trials on a click."""
         pick = {column: str(trials[0][column]) for column in ("label", "nodes", "duration")}
         if result := result_name(trials[0]):
             pick["label"] = label_in_result(pick["label"], result)
         place = f"{pick['nodes']} nodes, {pick['duration']} partition"
-        lines = filter(None, (text, place, describe_missing(trials, panel.metric.column)))
+        lines = filter(None, (text, place, missing))
         self.figure.parts.append(
             f'<circle cx="{x:g}" cy="{y:g}" r="5" fill="transparent" '
             f'data-rows="{escape(json.dumps({"pick": pick}))}">'

@@ -57,6 +57,12 @@ SUMMARY = tuple(
         ("time without a leader", "no_leader_us", "us"),
     )
 )
+OUTAGES = tuple(  # The report plots these metrics too, although its summary table lacks them.
+    map(
+        metric_column,
+        ("failover_write_us", "write_outage_us", "failover_read_us", "read_outage_us"),
+    )
+)
 # Maps a lower bound that needs only the history to the exact metric, which needs the database's
 # order of writes. The bound is hidden if the exact metric was measured.
 BOUNDS = {
@@ -104,36 +110,11 @@ class Caption(NamedTuple):
     columns: tuple[str, ...]
 
 
-OUTAGES = ("read_outage_us", "write_outage_us")
-POINT_RULE = "Each point is a mean over seeds with its 95% confidence interval."
-MENU_CAPTION = (
-    f"{POINT_RULE} Hollow markers are single trials. A count such as 2/3 says how many trials have "
-    "a value or, above the scale, in how many the event had not happened by the end. An arrow marks "
-    "a bound, and points to where the true value can be."
-)
 CAPTIONS = {
-    "times": Caption(
-        "Failover time by timeout",
-        "The plot shows the time from the start of the partition to the first successful request on "
-        "the largest side, and the longest outage, for the longest partition of the sweep. "
-        f"{POINT_RULE} A count at the right edge says in how many trials the outage never ended. "
-        "An arrow marks a bound, and points to where the true value can be.",
-        ("failover_read_us", "failover_write_us", *map(metric_column, OUTAGES)),
-    ),
     "signature": Caption(
         "Consistency and availability",
         "Each configuration is a path through its partition durations.",
         ("stale_share_ordered_during", "availability_worst_node_during", "linearizable"),
-    ),
-    "lengths": Caption(
-        "Further metrics by duration",
-        MENU_CAPTION,
-        ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
-    ),
-    "sizes": Caption(
-        "Further metrics by cluster size",
-        MENU_CAPTION,
-        ("availability_during", "stale_share_ordered_during", "lost_writes", "convergence_us"),
     ),
     "allowed": Caption(
         "Availability limits from replica placement",

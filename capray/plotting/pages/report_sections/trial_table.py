@@ -18,6 +18,7 @@ from capray.plotting.pages.report_sections.inexact_cells import INEXACT_CELLS, w
 from capray.plotting.pages.report_sections.labels_and_captions import (
     CAPTIONS,
     DEFINITIONS,
+    OUTAGES,
     SUMMARY,
     definition_of,
 )
@@ -59,6 +60,7 @@ ESSENTIAL = (
 )
 FIRST = (  # the columns that have priority if not all columns fit
     *ESSENTIAL,
+    *OUTAGES,
     *(name for caption in CAPTIONS.values() for name in caption.columns),
     *(
         name
