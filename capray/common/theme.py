@@ -188,6 +188,15 @@ def join_names(names: Sequence[str], last: str = "and") -> str:
     return f" {last} ".join([", ".join(names[:-1]), names[-1]] if names[1:] else names)
 
 
+def name_or_count_configurations(names: Sequence[str], most: int = 3) -> str:
+    """List the names of configurations, or only count them if there are more than `most`.
+
+    >>> name_or_count_configurations(["a", "b"]), name_or_count_configurations(["a", "b"], 1)
+    ('a and b', '2 configurations')
+    """
+    return join_names(names) if len(names) <= most else format_count(len(names), "configuration")
+
+
 def bracket_qualifier(name: str) -> str:
     """Put the part of a name after its first comma into brackets, so that a list can be read.
 

@@ -10,7 +10,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
-from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
+from capray.common.theme import (
+    bracket_qualifier,
+    format_count,
+    format_duration,
+    join_names,
+    name_or_count_configurations,
+)
 from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
 from capray.measures.measure import definition_of
 from capray.measures.readings import read, times_an_event
@@ -238,4 +244,4 @@ def _name_trials(some: Sequence[Row], rows: Sequence[Row]) -> str:
 
 def _name_configurations(rows: Sequence[Row]) -> str:
     names = [it if "(" in it else bracket_qualifier(it) for it in names_by_label(rows).values()]
-    return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    return name_or_count_configurations(names, MOST_NAMED)

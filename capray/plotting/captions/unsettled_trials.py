@@ -10,14 +10,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row
-from capray.common.theme import bracket_qualifier, format_count, join_names
+from capray.common.theme import (
+    bracket_qualifier,
+    format_count,
+    name_or_count_configurations,
+)
 from capray.measures.readings import GROWTH_NOTE as GROWTH_NOTE  # noqa: PLC0414  # Scripts import it here.
 from capray.measures.readings import Kind, Metrics, is_unsettled, mark_bound, read_or_provable
 from capray.plotting.points.plot_series import names_by_label
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 
 LONGER_TRIALS = "raise the sweep's `after`"
-MOST_NAMED = 3  # More configurations than this are only counted.
 
 
 def can_grow(rows: Sequence[Metrics], column: str) -> bool:
@@ -86,4 +89,4 @@ def _can_settle(unsettled: Sequence[Row]) -> bool:
 
 def _name_configurations(rows: Sequence[Row]) -> str:
     names = [bracket_qualifier(name) for name in names_by_label(rows).values()]
-    return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    return name_or_count_configurations(names)

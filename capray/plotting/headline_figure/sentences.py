@@ -13,6 +13,7 @@ from capray.common.theme import (
     bracket_qualifier,
     format_count,
     join_names,
+    name_or_count_configurations,
     with_article,
 )
 from capray.plotting.captions.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
@@ -26,7 +27,6 @@ from capray.plotting.points.applicability import LEAST_REQUESTS
 from capray.policies.profiles import registered_profile
 
 UNITS = {"us": "microsecond", "ms": "millisecond", "s": "second", "min": "minute", "h": "hour"}
-MOST_NAMED = 3  # A headline counts the configurations if a sweep has more than this.
 THEOREM = "None stayed both available and linearizable, as the CAP theorem predicts."
 MINUTE = ("60s", "1min")
 _DURATION = re.compile(r"([\d.]+)(us|ms|s|min|h)")
@@ -157,7 +157,7 @@ def _describe_too_few_requests(summary: PartitionSummary) -> str:
     names = [bracket_qualifier(it.name) for it in summary.stores if it.has_few_requests]
     if not names:
         return ""
-    subject = join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    subject = name_or_count_configurations(names)
     return (
         f"{subject} received fewer than {LEAST_REQUESTS} requests per trial in the measured period, "
         "which is too few to judge availability."

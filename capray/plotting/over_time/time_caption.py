@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.common.theme import format_count, join_names
+from capray.common.theme import format_count, name_or_count_configurations
 from capray.errors import warn_input
 from capray.measures.measure import WINDOW_COUNTS
 from capray.plotting.captions.conditions import describe_conditions
@@ -90,7 +90,7 @@ def _count_trials(counts: Collection[int], source: str) -> str:
 
 
 def _name(names: Sequence[str]) -> str:
-    return join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    return name_or_count_configurations(names, MOST_NAMED)
 
 
 def _trials_of(names: Sequence[str], curves: TimeCurves) -> str:

@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
-from capray.common.theme import format_count, join_names
+from capray.common.theme import format_count, name_or_count_configurations
 from capray.measures.findings import unit_of
 from capray.measures.readings import (
     NEVER,
@@ -43,7 +43,6 @@ from capray.plotting.sweep_summary.point_table import (
 )
 from capray.sweep.comparison.point_differences import Line, compare_rows, is_significant
 from capray.sweep.comparison.verdicts import is_within_tolerance
-from capray.sweep.notes.anomalous_trials import MOST_NAMED
 from capray.sweep.user_measures import AXIS_PREFIX, is_user_measure_column
 
 # This is a count, because a fraction would shrink in a trial that runs longer until it has settled.
@@ -308,7 +307,7 @@ def _name_sections(chosen: Sequence[_Difference], names: Mapping[str, str]) -> d
 def _describe_absence(axis: Dimension, names: Sequence[str]) -> str:
     if not names:
         return ""
-    subject = join_names(names) if len(names) <= MOST_NAMED else f"{len(names)} configurations"
+    subject = name_or_count_configurations(names)
     return (
         f"For {subject}, varying {axis.noun} made no clear difference to the main metrics of these "
         "trials, which does not rule out an effect."

@@ -12,7 +12,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
-from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
+from capray.common.theme import (
+    bracket_qualifier,
+    format_count,
+    format_duration,
+    name_or_count_configurations,
+)
 from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
@@ -49,7 +54,6 @@ from capray.plotting.sweep_summary.sweep_setup import (
     describe_workloads,
 )
 from capray.sweep.notes.anomalous_trials import (
-    MOST_NAMED,
     Replay,
     anomalies_of,
     build_replay,
@@ -227,7 +231,7 @@ def _describe_anomaly(kind: Anomaly, some: Sequence[Row], rows: Sequence[Row], n
 
 def _list_names(rows: Sequence[Row], names: Names) -> str:
     own = [bracket_qualifier(names[label]) for label in dict.fromkeys(it["label"] for it in rows)]
-    return join_names(own) if len(own) <= MOST_NAMED else f"{len(own):,} configurations"
+    return name_or_count_configurations(own)
 
 
 def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -> Iterator[str]:
