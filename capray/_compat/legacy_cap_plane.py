@@ -15,6 +15,8 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
+from capray._compat.legacy_menu_figures.menus import MenuChoice, add_choice_menu
+from capray._compat.legacy_menu_figures.row_lookups import main_size
 from capray.common.plain_data import Row
 from capray.common.theme import LINES
 from capray.plotting.drawing import style
@@ -30,8 +32,6 @@ from capray.plotting.drawing.style import (
     FAINT,
     GRID,
     INK,
-    MenuChoice,
-    add_choice_menu,
     contrasting_text_colour,
     escape_for_plotly,
     format_estimate,
@@ -47,7 +47,6 @@ from capray.plotting.points.cap_points import CapPoint, estimate_cap_pair
 from capray.plotting.points.plot_series import (
     healthy_rows,
     labels,
-    main_size,
     names_by_label,
     partitioned_rows,
     sizes,

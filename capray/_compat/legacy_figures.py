@@ -13,13 +13,15 @@ from typing import Any
 import plotly.graph_objects as go
 
 from capray._compat.legacy_cap_plane import STILL, frame_of, plot_cap_plane
+from capray._compat.legacy_menu_figures.measure_vs_axis import plot_measures_vs_axis
+from capray._compat.legacy_menu_figures.menus import MenuChoice, add_choice_menu
+from capray._compat.legacy_menu_figures.row_lookups import main_size
+from capray._compat.legacy_menu_figures.sweep_figures import length_axis, plot_detail_figures
 from capray._compat.legacy_triangle_figure import triangle
 from capray.common.atomic_write import clear_links
 from capray.common.plain_data import Row
 from capray.explaining.trial.story_formatting import NarratedStory
 from capray.plotting.drawing.style import (
-    MenuChoice,
-    add_choice_menu,
     escape_for_plotly,
     format_figure_title,
     format_trial_coverage,
@@ -27,8 +29,6 @@ from capray.plotting.drawing.style import (
     show_value,
 )
 from capray.plotting.export.files import SCALE, to_static_dict, write_pictures
-from capray.plotting.figures.interactive.measure_vs_axis import plot_measures_vs_axis
-from capray.plotting.figures.interactive.sweep_figures import length_axis, plot_detail_figures
 from capray.plotting.pages.report_sections.labels_and_captions import MeasureColumn
 from capray.plotting.points.plot_series import (
     DEFAULT_DEADLINE_US,
@@ -37,7 +37,6 @@ from capray.plotting.points.plot_series import (
     SymlogScale,
     estimate,
     expand_columns,
-    main_size,
     normalize_rows,
     sort_rows,
 )

@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 import plotly.graph_objects as go
 
+from capray._compat.legacy_menu_figures.row_lookups import main_size, result_by_label
 from capray.common.plain_data import Row
 from capray.common.theme import percent
 from capray.plotting.drawing.style import (
@@ -33,10 +34,8 @@ from capray.plotting.points.plot_series import (
     by_seed,
     estimate,
     first_measured_column,
-    main_size,
     names_by_label,
     partitioned_rows,
-    result_by_label,
 )
 
 HEIGHT = 3**0.5 / 2

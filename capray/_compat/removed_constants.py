@@ -231,7 +231,7 @@ VALUES: dict[str, dict[str, object]] = {
     "capray.plotting.single_trial.request_strips": {
         "DOWN": {"crash-process": "down", "crash-host": "down", "pause": "stands still"}
     },
-    "capray.plotting.figures.interactive.sweep_figures": {
+    "capray._compat.legacy_menu_figures.sweep_figures": {
         "CIVIDIS": (
             "#00224e",
             "#123570",

@@ -32,13 +32,15 @@ SPLIT: dict[str, tuple[str, ...]] = {
     ),
     "capray.network": ("capray.simulation.net.network", "capray.simulation.events"),
     "capray.plots": (
-        "capray.plotting.figures.interactive.sweep_figures",
+        "capray._compat.legacy_menu_figures.sweep_figures",
         "capray.plotting.export.files",
     ),
     "capray.plotting.data": (
         "capray.plotting.pages.sweep_page",
         "capray.plotting.pages.comparison_page",
     ),
+    "capray.plotting.figures": (),
+    "capray.plotting.figures.interactive": (),
     "capray.plotting.figures.static": (),
     "capray.plotting.prose": (),
     "capray.policies.transactions": ("capray.policies.common.transactions",),

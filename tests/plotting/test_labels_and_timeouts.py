@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 
 from capray._compat.legacy_cap_plane import NARROW, build_cap_plane_dict
+from capray._compat.legacy_menu_figures.outage_vs_timeout import (
+    is_timeout_sweep,
+    plot_outage_vs_timeout,
+)
 from capray.plotting.drawing.label_placement import (
     Box,
     box_around,
     group_overlapping_marks,
     place_label,
-)
-from capray.plotting.figures.interactive.outage_vs_timeout import (
-    is_timeout_sweep,
-    plot_outage_vs_timeout,
 )
 
 S = 1_000_000

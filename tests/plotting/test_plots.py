@@ -10,6 +10,10 @@ from typing import Any
 import pytest
 
 from capray._compat.legacy_figures import thin_ticks
+from capray._compat.legacy_menu_figures import sweep_figures as plots
+from capray._compat.legacy_menu_figures.measure_vs_setting import plot_measures_vs_settings
+from capray._compat.legacy_menu_figures.outage_vs_timeout import plot_outage_vs_timeout
+from capray._compat.legacy_menu_figures.row_lookups import main_size
 from capray._compat.legacy_triangle_figure import Shares, shares
 from capray.plotting.drawing.canvas import PAGE
 from capray.plotting.drawing.style import (
@@ -19,9 +23,6 @@ from capray.plotting.drawing.style import (
     make_error_bars,
     show_value,
 )
-from capray.plotting.figures.interactive import sweep_figures as plots
-from capray.plotting.figures.interactive.measure_vs_setting import plot_measures_vs_settings
-from capray.plotting.figures.interactive.outage_vs_timeout import plot_outage_vs_timeout
 from capray.plotting.headline_figure.by_duration import (
     PanelLine,
     PanelSubject,
@@ -38,7 +39,6 @@ from capray.plotting.points.plot_series import (
     SymlogScale,
     build_series,
     estimate,
-    main_size,
     measure_value,
     names_by_label,
     normalize_rows,
@@ -517,7 +517,7 @@ def test_zero_trials_give_no_figures_and_a_single_trial_gives_a_single_figure() 
 
 def test_configurations_whose_names_differ_only_in_brackets_get_distinct_colours() -> None:
     """`Redis [AOF]` and `Redis [RDB]` are two variants of one result, not one of two results."""
-    from capray.plotting.figures.interactive.measure_vs_axis import Axis, plot_measures_vs_axis
+    from capray._compat.legacy_menu_figures.measure_vs_axis import Axis, plot_measures_vs_axis
     from capray.plotting.pages.report_sections.labels_and_captions import MeasureColumn
 
     answered = MeasureColumn("answered", "availability_during", "share")

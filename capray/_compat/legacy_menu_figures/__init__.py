@@ -1,1 +1,1 @@
-"""Figures that are drawn with plotly. `style.py` has their common colours and layout."""
+"""The Plotly figures that the reports of released versions had, for programs that call them."""

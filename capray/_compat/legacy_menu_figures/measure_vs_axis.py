@@ -1,15 +1,16 @@
 """Plot any metric against one dimension of a sweep, with a menu that selects the metric.
 
-The points come from `plotting/curves/panels.py`, and `curves_plot.py` draws them, so they equal those of the
-curves figure. A point's `customdata` holds its label, cluster size and duration, which the report
-uses to list the trials when the point is clicked.
+The points and their traces are those of the curves figure. A point's `customdata` holds its label,
+cluster size and duration.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray._compat.legacy_menu_figures.menus import MenuChoice, add_choice_menu
+from capray._compat.legacy_menu_figures.row_lookups import result_by_label
 from capray.common.plain_data import Row
 from capray.plotting.curves.axes import CurveAxis, Tick, line_label
 from capray.plotting.curves.curves_plotly import (
@@ -30,25 +31,23 @@ from capray.plotting.curves.panels import (
     metric_for,
 )
 from capray.plotting.drawing.configuration_styles import (
+    CORE_LABELS,
     assign_configuration_styles,
-    select_initial_labels,
 )
 from capray.plotting.drawing.style import (
-    MenuChoice,
-    add_choice_menu,
     assign_line_styles,
     escape_for_plotly,
-    grouped_legend_room,
     page_layout,
 )
 from capray.plotting.pages.report_sections.labels_and_captions import MeasureColumn
 from capray.plotting.points.curve_dimensions import find_dimensions
-from capray.plotting.points.plot_series import names_by_label, result_by_label
+from capray.plotting.points.plot_series import names_by_label
 
 Plain = dict[str, Any]
 HIGH, TOP = 380, 56  # pixels: the height of the plot, and the space above it for the menu
 NARROWEST = 300  # pixels: the width of the plot on a phone, at which the ticks must still fit
 LEGEND_WIDTH = 640  # pixels: the width of the plot in a small window, where the legend is tallest
+MOST_SHOWN = 6  # lines that a panel opens with
 
 
 class Axis(NamedTuple):
@@ -122,6 +121,28 @@ def _styled_lines(rows: Sequence[Row]) -> list[CurveLine]:
         styles = assign_configuration_styles({it["label"]: it.get("policy", "") for it in rows})
     shown = select_initial_labels(names)
     return [CurveLine(label, names[label], styles[label], label in shown) for label in styles]
+
+
+def select_initial_labels(labels: Iterable[str]) -> list[str]:
+    """Return the labels of up to `MOST_SHOWN` lines that are visible when a figure opens.
+
+    The labels in `CORE_LABELS` come first, and the others follow in their original order.
+    """
+    return sorted(labels, key=lambda label: label not in CORE_LABELS)[:MOST_SHOWN]
+
+
+def grouped_legend_room(names: Sequence[str], width: int) -> int:
+    """Estimate the height in pixels of a horizontal legend in which each name has its own group.
+
+    Plotly wraps such entries like words, instead of arranging them in columns of equal width.
+    """
+    rows, free = 0, 0
+    for name in names:
+        entry = len(name) * 7 + 40
+        if entry > free:
+            rows, free = rows + 1, width
+        free -= entry
+    return 24 + 20 * rows
 
 
 def _plot_with_menu(

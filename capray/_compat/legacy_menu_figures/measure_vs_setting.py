@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from capray._compat.legacy_menu_figures.measure_vs_axis import Plain, plot_measures_vs_dimension
 from capray.common.plain_data import Row
-from capray.plotting.figures.interactive.measure_vs_axis import Plain, plot_measures_vs_dimension
 from capray.plotting.pages.report_sections.labels_and_captions import select_measure_columns
 from capray.plotting.points.curve_dimensions import find_dimensions, swept_settings
 

@@ -1,8 +1,7 @@
 """Plot the failover time and the outage for a sweep over timeout settings.
 
-The report shows this figure if `is_timeout_sweep` finds that the configurations vary a timing
-setting of one policy. The markers are those of `curves_plot.py`, turned sideways so that the names
-of the configurations fit.
+`is_timeout_sweep` finds out whether the configurations vary a timing setting of one policy. The
+markers are those of the curves figure, turned sideways so that the names of the configurations fit.
 """
 
 from __future__ import annotations
@@ -11,6 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from capray._compat.legacy_menu_figures.row_lookups import main_size
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, LINES, format_count
 from capray.common.vocabulary import metric_column
@@ -30,7 +30,6 @@ from capray.plotting.drawing.style import (
 from capray.plotting.points.metric_titles import title_of
 from capray.plotting.points.plot_series import (
     count_missing,
-    main_size,
     names_by_label,
     partitioned_rows,
 )

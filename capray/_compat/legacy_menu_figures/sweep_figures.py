@@ -1,20 +1,20 @@
 """Plot the detailed figures of a sweep: the metrics by duration and by size.
 
 The metrics are those of the report's summary table, including any custom metrics. `measure_vs_axis.py`
-draws them. In the report, a click on a point lists its trials.
+draws them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from capray.common.plain_data import Row
-from capray.plotting.curves.axes import DURATION, NODES, value_with_most
-from capray.plotting.figures.interactive.measure_vs_axis import (
+from capray._compat.legacy_menu_figures.measure_vs_axis import (
     Axis,
     Plain,
     plot_measures_vs_dimension,
 )
+from capray.common.plain_data import Row
+from capray.plotting.curves.axes import DURATION, NODES, value_with_most
 from capray.plotting.pages.report_sections.labels_and_captions import select_measure_columns
 from capray.plotting.points.plot_series import (
     pick_size_and_duration,

@@ -39,25 +39,28 @@ RENAMED: dict[str, dict[str, str]] = {
         "put": "place_label",
         "side_by_side": "spread_marks",
     },
-    "capray.plotting.figures.interactive.measure_vs_axis": {
+    "capray._compat.legacy_menu_figures.measure_vs_axis": {
         "measures_against": "plot_measures_vs_axis"
     },
-    "capray.plotting.figures.interactive.measure_vs_setting": {
+    "capray._compat.legacy_menu_figures.measure_vs_setting": {
         "against_settings": "plot_measures_vs_settings",
         "swept": "swept_settings",
     },
-    "capray.plotting.figures.interactive.outage_vs_timeout": {
+    "capray._compat.legacy_menu_figures.menus": {
+        "Choice": "MenuChoice",
+        "chosen": "add_choice_menu",
+    },
+    "capray._compat.legacy_menu_figures.row_lookups": {"results_of": "result_by_label"},
+    "capray._compat.legacy_menu_figures.outage_vs_timeout": {
         "asks_for_times": "is_timeout_sweep",
         "times_figure": "plot_outage_vs_timeout",
     },
     "capray.plotting.single_trial.spacetime": {"plain_spacetime": "build_spacetime_dict"},
     "capray.plotting.drawing.style": {
-        "Choice": "MenuChoice",
         "Look": "LineStyle",
         "as_text": "escape_for_plotly",
         "bars": "make_error_bars",
         "brief": "format_estimate_briefly",
-        "chosen": "add_choice_menu",
         "count_trials": "format_trial_count",
         "heading": "format_figure_title",
         "hollow": "hollow_marker",
@@ -71,7 +74,7 @@ RENAMED: dict[str, dict[str, str]] = {
         "washed": "with_opacity",
         "written": "make_annotation",
     },
-    "capray.plotting.figures.interactive.sweep_figures": {
+    "capray._compat.legacy_menu_figures.sweep_figures": {
         "by_length": "plot_by_duration",
         "by_size": "plot_by_cluster_size",
         "further_figures": "plot_detail_figures",
@@ -183,7 +186,6 @@ RENAMED: dict[str, dict[str, str]] = {
         "opened_at": "pick_size_and_duration",
         "ordered": "sort_rows",
         "partitioned": "partitioned_rows",
-        "results_of": "result_by_label",
         "tidy": "normalize_rows",
         "value": "measure_value",
         "within": "clamp_interval",

@@ -286,6 +286,11 @@ def require_metric(name: str, rows: Sequence[Row]) -> Metric:
     values = [value for row in rows if (value := row.get(column)) is not None]
     if values and not any(isinstance(value, int | float) for value in values):
         raise invalid_value("metrics", name, "a metric for which some trial has a number")
+    return measured_metric(column, rows)
+
+
+def measured_metric(column: str, rows: Sequence[Row]) -> Metric:
+    """Return the metric of a column in `rows`. True or false becomes a fraction of the trials."""
     if any(isinstance(row.get(column), bool) for row in rows):
         return Metric(column, title_of(column, rows), "% of trials", "share")
     return metric_for(column, rows)

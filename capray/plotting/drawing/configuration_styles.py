@@ -8,14 +8,13 @@ configurations of one product share a colour where the palette is too small to s
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LINES
 from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
 from capray.policies.profiles import registered_profile
 
-MOST_SHOWN = 6  # lines that a panel opens with
-CORE_LABELS = (  # the configurations of the nine-database sweep that are shown first
+CORE_LABELS = (  # the configurations of the nine-database sweep that get their preferred styles first
     "cassandra ONE, RF n",
     "redis",
     "cassandra QUORUM, RF n",
@@ -89,11 +88,3 @@ def _replace_repeats(
         next(unused, value) if looks[index] in looks[:index] else value
         for index, value in enumerate(values)
     ]
-
-
-def select_initial_labels(labels: Iterable[str]) -> list[str]:
-    """Return the labels of up to `MOST_SHOWN` lines that are visible when a figure opens.
-
-    The labels in `CORE_LABELS` come first, and the others follow in their original order.
-    """
-    return sorted(labels, key=lambda label: label not in CORE_LABELS)[:MOST_SHOWN]

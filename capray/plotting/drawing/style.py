@@ -1,4 +1,4 @@
-"""Provide the colours, layout, menus and number formats that the plotly figures share.
+"""Provide the colours, layout and number formats that the plotly figures share.
 
 Most functions return plain dictionaries for plotly.js. Lines differ in marker and dash as well as
 in colour, so that the figures are readable without colour. The colours come from theme.toml.
@@ -36,18 +36,6 @@ MARKERS = (
 DASHES = ("solid", "dash", "dot", "dashdot", "longdash")
 INK, FAINT, GRID = LIGHT["ink"], LIGHT["faint"], LIGHT["rule"]
 SHADE = with_opacity(LIGHT["cut"], 0.07)  # the nearly transparent colour that shades a fault
-
-MENU = {  # at the upper right, outside the plot
-    "type": "dropdown",
-    "x": 1,
-    "xanchor": "right",
-    "y": 1,
-    "yanchor": "bottom",
-    "pad": {"b": 26},
-    "bgcolor": "white",
-    "bordercolor": LIGHT["missing"],
-    "showactive": False,
-}
 
 
 class LineStyle(NamedTuple):
@@ -190,20 +178,6 @@ def legend_room(names: Sequence[str], width: int = 1000) -> int:
     return 24 + 20 * -(-len(names) // per_row)
 
 
-def grouped_legend_room(names: Sequence[str], width: int) -> int:
-    """Estimate the height in pixels of a horizontal legend in which each name has its own group.
-
-    Plotly wraps such entries like words, instead of arranging them in columns of equal width.
-    """
-    rows, free = 0, 0
-    for name in names:
-        entry = len(name) * 7 + 40
-        if entry > free:
-            rows, free = rows + 1, width
-        free -= entry
-    return 24 + 20 * rows
-
-
 def value_ticks(scale: SymlogScale, top: float, unit: str) -> dict[str, Any]:
     """Return the ticks and the range of a symmetric log axis from 0 to at least `top`.
 
@@ -273,44 +247,6 @@ def show_value(x: float, how: str) -> str:
     if how == "share":
         return percent(x)
     return f"{x:,.3g}" if abs(x) < 1000 else f"{x:,.0f}"
-
-
-class MenuChoice(NamedTuple):
-    """An entry in a figure's menu, with the traces that it shows and its changes to the layout."""
-
-    name: str
-    traces: Sequence[int]
-    changes: Mapping[str, Any]
-
-
-def add_choice_menu(
-    figure: dict[str, Any], choices: Sequence[MenuChoice], active: int
-) -> dict[str, Any]:
-    """Apply the choice `active` to `figure` in place, and add a menu if there are several
-    choices.
-    """
-    count, layout = len(figure["data"]), figure["layout"]
-    # A trace that is shown only in the legend stays hidden when its choice is selected.
-    states = [trace.get("visible") == "legendonly" and "legendonly" for trace in figure["data"]]
-    shown = [
-        [i in choice.traces and (states[i] or True) for i in range(count)] for choice in choices
-    ]
-    for trace, visible in zip(figure["data"], shown[active]):
-        trace["visible"] = visible
-    for name, value in choices[active].changes.items():
-        part, _, inner = name.partition(".")
-        layout[part] = {**layout.get(part, {}), inner: value} if inner else value
-    if len(choices) > 1:
-        entries = [
-            {
-                "label": choice.name,
-                "method": "update",
-                "args": [{"visible": visible}, dict(choice.changes)],
-            }
-            for choice, visible in zip(choices, shown)
-        ]
-        layout["updatemenus"] = [{**MENU, "buttons": entries, "active": active}]
-    return figure
 
 
 def escape_for_plotly(name: str) -> str:

@@ -23,7 +23,7 @@ from capray.plotting.curves.panels import (
     Curves,
     build_curves,
     curves_as_csv,
-    metric_for,
+    measured_metric,
 )
 from capray.plotting.curves.trade_off.metric_paths import (
     build_metric_paths,
@@ -111,7 +111,11 @@ KEYS = {
     "allowed": "The measured and the highest possible availability by partition duration",
 }
 LEGENDS = {"answered": DURATION_LEGEND, "allowed": BOUND_LEGEND}
-COLUMNS = {name: caption.columns for name, caption in CAPTIONS.items()}
+COLUMNS = {  # the result columns in the table of each figure
+    "answered": DOTS,
+    "allowed": CAPTIONS["allowed"].columns,
+    **dict.fromkeys(("lengths", "sizes"), tuple(it.column for it in SUMMARY)),
+}
 
 
 def build_print_figures(
@@ -154,12 +158,7 @@ def build_print_figures(
     default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
     named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
     numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
-    for name in drawn:
-        every = [column for _, column, _ in SUMMARY]
-        columns = every if name in ("lengths", "sizes") else COLUMNS.get(name, DOTS)
-        numbers[name] = as_csv(
-            normalized, [column for column in columns if column != "linearizable"]
-        )
+    numbers |= {name: as_csv(normalized, COLUMNS[name]) for name in drawn}
     curves = curves or note_corrections(build_curves(normalized, manifest, x=x, by=by), shown)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
@@ -192,7 +191,7 @@ def _build_metric_curves(
         ("lengths", DURATION, "partition duration", [row for row in rows if row[NODES] == nodes]),
         ("sizes", NODES, "cluster size", [row for row in rows if row[DURATION] == length]),
     ):
-        metrics = [metric_for(it.column, own[:1]) for it in select_measure_columns(own)]
+        metrics = [measured_metric(it.column, own) for it in select_measure_columns(own)]
         if metrics and len({row[x] for row in own}) > 1:
             figures[name] = build_curves(
                 own, manifest, metrics, f"Metrics by {noun}", x=x, overlay=True

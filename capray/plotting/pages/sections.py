@@ -17,8 +17,8 @@ from capray.plotting.captions.unsettled_trials import summarize_unsettled_trials
 from capray.plotting.curves.caption import describe_real_servers
 from capray.plotting.pages.html import collapsible_section
 from capray.plotting.pages.report_sections.labels_and_captions import (
-    CAPTIONS,
     DEFINITIONS,
+    Caption,
     definition_of,
 )
 from capray.plotting.points.plot_series import normalize_rows
@@ -62,9 +62,8 @@ KINDS = {
 }
 
 
-def caption(name: str) -> str:
-    """Return the HTML caption of the figure `name`, with links to its data and its definitions."""
-    figure_caption = CAPTIONS[name]
+def render_caption(figure_caption: Caption) -> str:
+    """Return the HTML caption of a figure, with links to its data and its definitions."""
     wanted = json.dumps({"columns": figure_caption.columns})
     defined = dict.fromkeys(
         definition.measure

@@ -44,8 +44,8 @@ from capray.plotting.pages.report_sections.trial_table import (
     trials_table,
 )
 from capray.plotting.pages.sections import (
-    caption,
     definitions_section,
+    render_caption,
     run_section,
     summarize_engines,
 )
@@ -209,7 +209,7 @@ def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> str:
     drawn = "".join(draw_bound_panels(rows_of_size, lengths))
     if not drawn:
         return ""
-    body = f"<div class=panels>{drawn}</div>{caption('allowed')}"
+    body = f"<div class=panels>{drawn}</div>{render_caption(CAPTIONS['allowed'])}"
     return collapsible_section("allowed", CAPTIONS["allowed"].heading, body)
 
 

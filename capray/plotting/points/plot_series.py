@@ -164,11 +164,6 @@ def names_by_label(rows: Iterable[Row]) -> dict[str, str]:
     return {label: merge_names_across_sizes(list(own)) for label, own in names.items()}
 
 
-def result_by_label(rows: Iterable[Row]) -> dict[str, str]:
-    """Map each label to the result that it belongs to. The map is empty outside a comparison."""
-    return {row["label"]: row[OF_RESULT] for row in rows if OF_RESULT in row}
-
-
 def merge_names_across_sizes(names: Sequence[str]) -> str:
     """Return one name for a configuration whose display name depends on the cluster size.
 
@@ -187,12 +182,6 @@ def merge_names_across_sizes(names: Sequence[str]) -> str:
 def sizes(rows: Iterable[Row]) -> list[int]:
     """Return the distinct cluster sizes of the rows, in ascending order."""
     return sorted({row["nodes"] for row in rows})
-
-
-def main_size(rows: Iterable[Row]) -> int:
-    """Return the cluster size that the figures show by default, or 0 if there are no rows."""
-    places = [(row["nodes"], row["duration"], row["duration_us"]) for row in rows]
-    return pick_size_and_duration(places)[0] if places else 0
 
 
 def pick_size_and_duration(places: Iterable[tuple[int, str, float]]) -> tuple[int, str]:

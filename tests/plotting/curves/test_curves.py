@@ -14,14 +14,14 @@ from support.command_line import run_cli
 from support.curve_rows import grid, slow_to_converge, trials
 
 import capray
+from capray._compat.legacy_menu_figures.outage_vs_timeout import plot_outage_vs_timeout
+from capray._compat.legacy_menu_figures.sweep_figures import plot_by_duration
 from capray.common.theme import DARK, LINES
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.curves.panels import Curves, build_curves, curves_as_csv
 from capray.plotting.curves_file import load_curves
 from capray.plotting.drawing.configuration_styles import assign_configuration_styles
-from capray.plotting.figures.interactive.outage_vs_timeout import plot_outage_vs_timeout
-from capray.plotting.figures.interactive.sweep_figures import plot_by_duration
 from capray.plotting.pages.curves_html import curves_as_html
 from capray.plotting.pages.sweep_page import write_report
 from capray.sweep.grid import Grid, Sweep, Variant

@@ -202,9 +202,8 @@ def test_every_plotted_metric_is_defined_and_every_figure_links_to_its_trials(
     for name in columns:
         found = definition_of(name)
         assert found is not None and f"id='def-{found.measure}'" in text, name
-    drawn = re.findall(r"data-figure='data-(\w+)'", text)
-    assert drawn == ["lengths", "sizes"]
-    for name in ("answer", "numbers", "lengths", "sizes"):
+    assert all("data-rows=" in figure for figure in extract_embedded_data(text)["metrics"])
+    for name in ("answer", "numbers"):
         section = text[text.index(f"<section id={name}>") :]
         assert "data-rows=" in section[: section.index("</section>")]
     assert len({one.measure for one in DEFINITIONS}) == len(DEFINITIONS)
@@ -394,7 +393,7 @@ def test_a_very_large_sweep_is_tabulated_by_grid_point_with_unchanged_figures(
 
 
 def test_dropping_unplotted_columns_does_not_change_the_figures() -> None:
-    from capray.plotting.figures.interactive import sweep_figures as plots
+    from capray._compat.legacy_menu_figures import sweep_figures as plots
     from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
     from capray.plotting.points.plot_series import normalize_rows, project_columns
     from capray.sweep.results import Results
@@ -536,6 +535,15 @@ def test_the_page_opens_without_a_script_error(opened: Browser) -> None:
 
 
 DRAWN = "return [...document.querySelectorAll('.plot')].filter(box => box.querySelector('.main-svg')).map(box => box.id)"
+METRIC_CURVES = "return document.querySelector('#chosen-metric svg')?.textContent"
+
+
+def show_further_metrics(browser: Browser) -> str:
+    """Open the section of further metrics, and return the text of its figure."""
+    browser.js(
+        "const fold = document.querySelector('#further details'); fold.open = true; fold.scrollIntoView()"
+    )
+    return str(browser.until(METRIC_CURVES))
 
 
 def test_the_summary_is_static_and_other_figures_render_when_scrolled_into_view(
@@ -548,16 +556,11 @@ def test_the_summary_is_static_and_other_figures_render_when_scrolled_into_view(
         opened.js("return document.querySelectorAll('#trials-table tr, #pickers select').length")
         == 0
     )
+    assert not opened.js(METRIC_CURVES)
     opened.js("for (const fold of document.querySelectorAll('details.fold')) fold.open = true")
-    heights = "return [...document.querySelectorAll('.plot')].map(box => box.offsetHeight)"
-    before = opened.js(heights)
-    for name in ("lengths", "sizes"):
-        reached(opened, f"fig-{name}")
+    show_further_metrics(opened)
     opened.js("document.getElementById('trials').scrollIntoView()")
     assert opened.until("return document.querySelectorAll('#pickers select').length") == 4
-    assert opened.js("return document.documentElement.dataset.drawn") == "2"
-    seen = [(old, new) for old, new in zip(before, opened.js(heights)) if old]
-    assert len(seen) >= 2 and all(old == new > 200 for old, new in seen)
     assert opened.errors() == []
 
 
@@ -609,7 +612,8 @@ def test_clicking_a_database_shows_its_per_second_timeline(opened: Browser) -> N
 
 def test_all_figures_are_rendered_before_printing(opened: Browser) -> None:
     opened.cdp("Page.printToPDF", pageRanges="1")
-    assert opened.js(DRAWN) == ["timeline", "spacetime", "fig-lengths", "fig-sizes"]
+    assert opened.js(DRAWN) == ["timeline", "spacetime"]
+    assert opened.js(METRIC_CURVES)
     assert opened.errors() == []
 
 
@@ -646,8 +650,11 @@ def test_the_report_does_not_scroll_horizontally_on_a_phone(browser: Browser, pa
     try:
         drawn_in(browser, page)
         browser.js("document.getElementById('closer').open = true")
-        for name in ("timeline", "spacetime", "fig-lengths"):
-            reached(browser, name)
+        for name in ("timeline", "spacetime", "chosen-metric"):
+            if name == "chosen-metric":
+                show_further_metrics(browser)
+            else:
+                reached(browser, name)
             wide = (
                 f"const box = document.getElementById('{name}');"
                 " return [document.documentElement.scrollWidth, box.scrollWidth - box.clientWidth,"
@@ -667,24 +674,12 @@ def test_the_report_initially_shows_the_curves_bars_and_timeline_in_order(
     ]
 
 
-def test_hover_legend_and_menu_work(opened: Browser) -> None:
-    figure = reached(opened, "fig-lengths")
-    x, y = opened.middle(f"{figure}.querySelector('.scatterlayer .trace .points path')")
-    opened.point(x, y)
-    assert "trials" in opened.until(
-        f"const t = {figure}.querySelector('.hoverlayer .hovertext'); return t && t.textContent"
+def test_the_menu_chooses_the_metric_of_the_further_curves(opened: Browser) -> None:
+    assert "Time to converge" not in show_further_metrics(opened)
+    opened.js(
+        "const menu = document.getElementById('metric'); menu.value = 'Time to converge'; menu.onchange()"
     )
-    shown = f"return {figure}.data.filter(t => t.visible === 'legendonly').length"
-    assert opened.js(shown) == 0
-    opened.point(*opened.middle(f"{figure}.querySelector('.legendtoggle')"), click=True)
-    opened.until(shown)
-    opened.point(*opened.middle(f"{figure}.querySelector('.updatemenu-header')"), click=True)
-    opened.until("return document.querySelectorAll('.updatemenu-dropdown-button').length > 2")
-    second = "document.querySelectorAll('.updatemenu-dropdown-button')[1]"
-    name = opened.js(f"return {second}.textContent")
-    opened.point(*opened.middle(second), click=True)
-    title = f"{figure}.layout.yaxis.title.text.toLowerCase()"
-    opened.until(f"return {title}.startsWith({json.dumps(name)})")
+    assert "Time to converge" in opened.js(METRIC_CURVES)
     assert opened.errors() == []
 
 
@@ -726,12 +721,11 @@ def test_the_table_sorts_filters_pages_and_follows_links(opened: Browser) -> Non
     assert opened.js(column)[:12] == ["1"] * 12 and opened.js(column)[12] == "0"
     opened.js("const f = document.getElementById('find'); f.value = 'SERVER'; f.oninput()")
     assert opened.js(matching).startswith("18 of 54")
-    reached(opened, "fig-lengths")
-    opened.js("document.querySelector('#lengths [data-rows]').click()")
-    assert opened.js(matching).startswith("54 of 54")
-    assert "convergence" in opened.js(
-        "return document.querySelector('#trials-table thead').textContent"
-    )
+    show_further_metrics(opened)
+    point = "document.querySelector('#chosen-metric [data-rows]')"
+    opened.js(f"{point}.dispatchEvent(new MouseEvent('click', {{bubbles: true}}))")
+    assert opened.js(matching).startswith("3 of 54")
+    opened.js("document.getElementById('reset').click()")
     opened.js("document.querySelector('#numbers [data-rows]').click()")
     assert opened.js(matching).startswith("3 of 54")
     assert opened.errors() == []

@@ -11,11 +11,12 @@ from html import escape
 
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
-from capray.plotting.curves.panels import Curves, build_curves, metric_for
+from capray.plotting.curves.panels import Curves, build_curves, measured_metric
 from capray.plotting.pages.curves_html import curves_in_report
 from capray.plotting.pages.html import collapsible_section, embed_json
 from capray.plotting.pages.report_sections.labels_and_captions import (
     OUTAGES,
+    is_measured,
     select_measure_columns,
 )
 from capray.sweep.storage.manifest import Manifest
@@ -40,7 +41,8 @@ def further_metrics_section(
         return ""
     panels = main.panels[0] if main.varies else ()
     plotted = {side.metric.column for panel in panels for side in panel.drawn}
-    candidates = (*(it.column for it in select_measure_columns(rows)), *OUTAGES)
+    candidates = [it.column for it in select_measure_columns(rows)]
+    candidates += [column for column in OUTAGES if is_measured(rows, column)]
     options: list[str] = []
     figures: list[str] = []
     omitted: list[str] = []
@@ -48,7 +50,7 @@ def further_metrics_section(
         if sum(map(len, figures)) > FIGURE_BYTES:
             omitted.append(column)
             continue
-        metric = metric_for(column, rows[:1])
+        metric = measured_metric(column, rows)
         curves = build_curves(rows, manifest, [metric], metric.title, x=x, by=by)
         if curves.panels:
             options.append(f"<option>{escape(metric.title)}</option>")

@@ -90,16 +90,17 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
         and is_user_measure_column(name)
     ]
     lines = [*SUMMARY, *custom]
-    known = {
-        column
-        for _, column, _ in lines
-        if any(row.get(column) is not None or read(row, column).never_ended for row in rows)
-    }
+    known = {column for _, column, _ in lines if is_measured(rows, column)}
     return [
         metric
         for metric in lines
         if metric.column in known and BOUNDS.get(metric.column) not in known
     ]
+
+
+def is_measured(rows: Sequence[Mapping[str, Any]], column: str) -> bool:
+    """Return whether some trial has a value of a metric, or a duration that never ended."""
+    return any(row.get(column) is not None or read(row, column).never_ended for row in rows)
 
 
 class Caption(NamedTuple):
@@ -111,11 +112,6 @@ class Caption(NamedTuple):
 
 
 CAPTIONS = {
-    "signature": Caption(
-        "Consistency and availability",
-        "Each configuration is a path through its partition durations.",
-        ("stale_share_ordered_during", "availability_worst_node_during", "linearizable"),
-    ),
     "allowed": Caption(
         "Availability limits from replica placement",
         "If the replication factor is smaller than the cluster, a node can serve a key only if it "
