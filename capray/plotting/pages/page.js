@@ -295,8 +295,7 @@
   });
   if (length) { length.onchange = () => { wanted = length.value; showCut(); }; size.onchange = showCut; }
   if ($('time-size')) $('time-size').onchange = showTimeSize;
-  if ($('metric')) $('metric').onchange = showMetric;
-  when($('metric'), showMetric);
+  if ($('metric')) { $('metric').onchange = showMetric; showMetric(); }
   if (pick) pick.onchange = showTrial;
   if ($('closer')) $('closer').addEventListener('toggle', showTrial);
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));

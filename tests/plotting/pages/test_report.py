@@ -546,7 +546,7 @@ def show_further_metrics(browser: Browser) -> str:
     return str(browser.until(METRIC_CURVES))
 
 
-def test_the_summary_is_static_and_other_figures_render_when_scrolled_into_view(
+def test_the_summary_is_static_and_the_table_is_built_when_scrolled_into_view(
     opened: Browser,
 ) -> None:
     assert opened.js(DRAWN) == []
@@ -556,9 +556,7 @@ def test_the_summary_is_static_and_other_figures_render_when_scrolled_into_view(
         opened.js("return document.querySelectorAll('#trials-table tr, #pickers select').length")
         == 0
     )
-    assert not opened.js(METRIC_CURVES)
     opened.js("for (const fold of document.querySelectorAll('details.fold')) fold.open = true")
-    show_further_metrics(opened)
     opened.js("document.getElementById('trials').scrollIntoView()")
     assert opened.until("return document.querySelectorAll('#pickers select').length") == 4
     assert opened.errors() == []
@@ -613,7 +611,6 @@ def test_clicking_a_database_shows_its_per_second_timeline(opened: Browser) -> N
 def test_all_figures_are_rendered_before_printing(opened: Browser) -> None:
     opened.cdp("Page.printToPDF", pageRanges="1")
     assert opened.js(DRAWN) == ["timeline", "spacetime"]
-    assert opened.js(METRIC_CURVES)
     assert opened.errors() == []
 
 
