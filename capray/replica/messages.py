@@ -60,6 +60,17 @@ class Message(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
     between_servers: ClassVar[bool] = False
 
 
+class QuietMessage(Message, frozen=True):
+    """A message for many nodes, most of which send nothing because of it, now or after a timer.
+
+    On Ray actors, such a receiver needs no turn for the message (`simulation/quiet_arrivals.py`).
+    """
+
+    def may_cause_reaction(self, receiver: int) -> bool:
+        """Return whether `receiver` may send something. A wrong answer only costs time."""
+        raise NotImplementedError
+
+
 class Notice(msgspec.Struct, frozen=True, array_like=True, tag="notice of a connection", gc=False):
     """A notification to a node that one of its TCP connections has opened or closed.
 

@@ -12,6 +12,7 @@ from typing import Any
 
 from capray.policies.common.distributed_locks import Line
 from capray.replica import ACK, CONTROL, READ, RESPONSE, WRITE, Message, majority, messages_in
+from capray.replica.messages import QuietMessage
 
 LOOKING, FOLLOWING, LEADING = range(3)  # QuorumPeer.ServerState
 # The operations of transactions. The leader turns a CHECK_AND_SET into a SET or an ERROR before it
@@ -102,12 +103,16 @@ class Commit(Message, frozen=True):
     zxid: int
 
 
-class Inform(Message, frozen=True):
+class Inform(QuietMessage, frozen=True):
     """A committed transaction, which the leader sends to each observer (INFORM)."""
 
     kind = WRITE
     size = Proposal.size
     txn: Proposal
+
+    def may_cause_reaction(self, receiver: int) -> bool:
+        """Return False for another server's write or new session, which an observer only logs."""
+        return receiver == self.txn.node or self.txn.op not in (SET, CREATE_SESSION)
 
 
 class Forward(Message, frozen=True):

@@ -14,9 +14,14 @@ from typing import Any, Final
 
 from mypy_extensions import mypyc_attr
 
+from capray.replica.messages import QuietMessage
+
 ANNOUNCE_CALL: Final = -1  # Negative kinds mark network calls that are not messages.
 CLOSE_CALL: Final = -2
 CONNECT_CALL: Final = -3
+QUIET_CALL: Final = (
+    -4
+)  # The body lists the sequence numbers of messages that will cause no reaction.
 EXITED: Final = "exited"  # A process announces this role when it terminates itself.
 REMOVED: Final = "removed"
 MILESTONE: Final = "milestone of fault "  # The fault's index and the milestone follow.
@@ -51,8 +56,13 @@ class Wire:
 
         `counter` is the sender's sequence number for the first copy, and rises by 2 for each copy.
         """
-        if dsts:
-            self.outbox.append((t, src, counter, dsts, kind, size, body))
+        if not dsts:
+            return
+        self.outbox.append((t, src, counter, dsts, kind, size, body))
+        if isinstance(body, QuietMessage):
+            reacts = body.may_cause_reaction
+            quiet = [counter + 2 * copy for copy, dst in enumerate(dsts) if not reacts(dst)]
+            self.outbox.append((t, src, 0, 0, QUIET_CALL, 0, quiet))
 
     def connect(self, t: int, src: int, dst: int, name: str = "") -> None:
         """Start opening the connection called `name` from `src` to `dst`."""
