@@ -12,12 +12,15 @@ from unittest.mock import Mock
 
 import psutil
 import pytest
+from msgspec.structs import replace
 from support.ray_isolation import offline_ray_variables
 
 from capray.common.this_machine import may_fork
 from capray.ray_actors.cluster import ray_internals
-from capray.ray_actors.cluster.forking import handle
-from capray.ray_actors.cluster.forking.launcher import SOCKET_VARIABLE
+from capray.ray_actors.cluster.forking import handle, setup_worker
+from capray.ray_actors.cluster.forking.launcher import BARE_PYTHON_FLAG, SOCKET_VARIABLE
+from capray.scenario.faults import Fault
+from capray.scenario.scenario import from_dict
 
 pytestmark = pytest.mark.skipif(not may_fork(), reason="only Linux forks workers")
 PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
@@ -64,7 +67,12 @@ class MockRay(ExitStack):
         self.server.start_with_raylet(start_raylet, "worker.py", ".")
 
     def start_worker(self, runtime_env=0, **variables):
-        command = [sys.executable, self.script, f"--runtime-env-hash={runtime_env}"]
+        command = [
+            sys.executable,
+            BARE_PYTHON_FLAG,
+            self.script,
+            f"--runtime-env-hash={runtime_env}",
+        ]
         return self.enter_context(Worker(command, env=self.variables | variables, **PIPES))
 
 
@@ -191,3 +199,38 @@ def test_only_a_recent_ray_with_every_private_name_forks(monkeypatch, version, m
         node_class.start_raylet(node, "an argument")
     start_raylet.assert_called_once_with(node, "an argument")
     assert server.start_with_raylet.called == forks
+
+
+@pytest.mark.extended
+def test_workers_inherit_a_nodes_tables_but_nothing_that_names_the_users_code(mock_ray):
+    Path("mine.py").write_text("")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", os.getcwd(), prepend=os.pathsep)
+        mock_ray.start()
+    rings = "resolve_name('capray.policies.common.ring:build_token_ring').cache_info().currsize"
+    assert mock_ray.start_worker().ask(rings) == 0
+    scenario = from_dict({"policy": "cassandra", "nodes": 7, "duration": "1s"})
+    mock_ray.server.prepare_nodes(
+        [
+            replace(scenario, faults=(Fault(kind="mine:Kind"),)),
+            replace(scenario, policy="mine:Policy"),
+        ]
+    )
+    worker = mock_ray.start_worker()
+    assert worker.ask(rings) == 1
+    assert not worker.ask("'mine' in sys.modules")
+
+
+@pytest.mark.extended
+def test_a_launcher_that_starts_rays_own_script_drops_its_flag(mock_ray):
+    mock_ray.start()
+    mock_ray.server.stop()
+    assert mock_ray.start_worker().ask("sys.flags.no_site, sys.flags.isolated") == [0, 0]
+
+
+def test_a_runtime_environment_gets_rays_own_command_without_the_launchers_flag(tmp_path):
+    (script := tmp_path / "setup.py").write_text("import sys; print(sys.argv[1:])")
+    command = [sys.executable, setup_worker.__file__, BARE_PYTHON_FLAG, "launcher.py", "--port=1"]
+    variables = os.environ | {setup_worker.SETUP_SCRIPT_VARIABLE: str(script)}
+    printed = subprocess.check_output(command, env=variables, text=True)
+    assert printed.strip() == "['launcher.py', '--port=1']"

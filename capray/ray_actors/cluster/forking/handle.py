@@ -8,13 +8,15 @@ import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
 from capray.common.this_machine import may_fork
 from capray.policies import POLICIES
 from capray.ray_actors.cluster.forking import launcher
+from capray.ray_actors.cluster.forking.warm_up import request_warm_up
+from capray.scenario.scenario import Scenario
 
 # With the value 0, workers start in Ray's usual way. A runtime environment can set it too.
 FORK_VARIABLE = "CAPRAY_FORK_WORKERS"
@@ -34,6 +36,7 @@ class ForkServerHandle:
 
     def __init__(self) -> None:
         self.process: subprocess.Popen[bytes] | None = None
+        self.folder = Path()  # The private folder with the server's socket.
 
     @property
     def is_running(self) -> bool:
@@ -58,12 +61,18 @@ class ForkServerHandle:
             start_raylet(worker_script)
             return
         with listener:
+            self.folder = Path(listener.getsockname()).parent
             os.environ[launcher.SOCKET_VARIABLE] = listener.getsockname()
             os.environ[launcher.SCRIPT_VARIABLE] = worker_script
             raylet_pid = start_raylet(launcher.__file__)
             with suppress(OSError):  # The launchers do without a server.
                 if raylet_pid is not None:
                     self.process = _start_server(listener, raylet_pid)
+
+    def prepare_nodes(self, scenarios: Iterable[Scenario]) -> None:
+        """Let later workers inherit the tables that the nodes of `scenarios` need (`warm_up.py`)."""
+        if self.is_running:
+            request_warm_up(self.folder, scenarios)
 
     def stop(self) -> None:
         """Kill the fork server, if there is one. Its workers keep running."""

@@ -67,8 +67,12 @@ def serve(raylet_pid: int, modules: list[str], policies: list[str]) -> None:
         import_module(name)
     # No import of NumPy may precede `ONE_THREAD`.
     from capray.policies import load
-    from capray.ray_actors.cluster.ray_internals import call_when_worker_connects
+    from capray.ray_actors.cluster.ray_internals import (
+        call_when_worker_connects,
+        import_modules_of_connected_worker,
+    )
 
+    import_modules_of_connected_worker()
     for name in policies:
         load(name)  # This also validates the policy, which takes longer than its import.
     find_problem(loaded_source_digest())  # The workers inherit the result if there is no problem.
@@ -86,12 +90,15 @@ def _fork_for_each_launcher(raylet_pid: int) -> socket.socket:
     """Return a launcher's connection in each forked child. In the server, exit with the raylet."""
     if sys.platform != "linux":
         raise NotImplementedError("Only Linux forks workers")
+    from capray.ray_actors.cluster.forking.warm_up import warm_up_if_requested  # It needs NumPy.
+
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # Linux then reaps the workers.
     sources_checked_at = time.monotonic()
     with socket.socket(fileno=os.dup(0)) as listener:
         while is_running(raylet_pid):
             if not select.select([listener], [], [], CHECK_RAYLET_EVERY_S)[0]:
                 continue
+            warm_up_if_requested(Path(listener.getsockname()).parent)
             if len(os.listdir("/proc/self/task")) > 1:
                 _stop("An import has started a thread, which would not survive a fork.")
             if time.monotonic() > sources_checked_at + CHECK_SOURCES_AFTER_S:

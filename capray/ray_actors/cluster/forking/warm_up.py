@@ -1,0 +1,55 @@
+"""Let the fork server compute what every node of a cluster would otherwise compute for itself.
+
+Before its first event, a node builds tables that depend only on the scenario, such as the quantiles of
+the latencies and Cassandra's token ring. That takes tens of milliseconds, and grows with the cluster.
+The tables are cached, so the workers inherit them if the server has once created such a node.
+
+The driver leaves the scenarios in a file in the server's private folder. They are plain JSON without
+faults and remote clients, because those can name the user's code, which the server must not import.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from capray.policies import POLICIES
+from capray.replica import SECOND
+from capray.scenario.scenario import Scenario
+from capray.simulation.windowed import HostedNode
+
+FILE_NAME = "scenarios.jsonl"
+
+
+def request_warm_up(folder: Path, scenarios: Iterable[Scenario]) -> None:
+    """Ask the server with `folder` to prepare the largest cluster of each built-in policy."""
+    largest = {it.policy: it for it in sorted(scenarios, key=lambda it: it.nodes)}
+    plain = [
+        msgspec.structs.replace(scenario, faults=(), clients=(), requests=())
+        for policy, scenario in largest.items()
+        if policy in POLICIES
+    ]
+    # The nodes can do without, for example if a setting has a type of the user's.
+    with suppress(OSError, TypeError):
+        draft = folder / f"{FILE_NAME}.draft"
+        draft.write_bytes(msgspec.json.Encoder().encode_lines(plain))
+        draft.replace(folder / FILE_NAME)
+
+
+def warm_up_if_requested(folder: Path) -> None:
+    """Start one node of each scenario that the driver has left in `folder` since the last call."""
+    try:
+        lines = (folder / FILE_NAME).read_bytes().splitlines()
+        (folder / FILE_NAME).unlink()
+    except OSError:
+        return
+    for line in lines:
+        with suppress(Exception):  # If a node cannot start, the trial itself reports that.
+            scenario = msgspec.json.decode(line, type=Scenario)
+            HostedNode(scenario, 0, seed=0).run_window([], SECOND, SECOND)
+    gc.collect()
+    gc.freeze()
