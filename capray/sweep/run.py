@@ -43,7 +43,6 @@ from capray.ray_actors.jobs.trial_jobs import (
     Job,
     Outcome,
     Site,
-    estimate_trial_cost,
     run_local,
 )
 from capray.record.record import Record
@@ -76,6 +75,7 @@ from capray.sweep.running.trial_cost import warn_about_large_trials
 from capray.sweep.running.trial_locations import RanOnLog
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.running.window_counts import window_count_columns
+from capray.sweep.running.work_left import WorkLeft
 from capray.sweep.specification.hidden_points import warn_about_hidden_points
 from capray.sweep.specification.size_limit import note_many_points
 from capray.sweep.specification.study_registry import load_study
@@ -457,7 +457,7 @@ class _RunningSweep:
         self.messages = 0
         self.failed = 0
         self.total = 0
-        self.cost_done = 0.0  # the estimated cost of the trials that this run has finished
+        self.work = WorkLeft()
         self.has_run_trials = False  # whether there was any trial to run
         self.has_estimated_cost = False
         self.first_error = ""  # the last line of the first failed trial's error
@@ -552,7 +552,7 @@ class _RunningSweep:
         if on_actors and isinstance(engine, Engine) and hasattr(self.progress, "show_note"):
             self.progress.show_note(engine.mixed.describe_repeated_jobs())
         ledger = JobLedger(jobs)
-        total_cost = self.cost_done + sum(estimate_trial_cost(job.scenario) for job in jobs)
+        self.work.begin_stage(job.scenario for job in jobs)
         awaiting_actors = {job.key for job in on_actors}
         results = engine.run_and_report_where_jobs_ran(
             jobs, make_row_builder(self.sweep), on_actors
@@ -561,14 +561,14 @@ class _RunningSweep:
             began = time.perf_counter()
             key, outcome, windows = result
             ledger.enter_result(key, is_preliminary=site.awaits_actors)
+            newest = self.store_outcome(stage, key, outcome, site)
             if not site.awaits_actors:
                 awaiting_actors.discard(key)
-                self.cost_done += estimate_trial_cost(stage.jobs[key].scenario)
-            newest = self.store_outcome(stage, key, outcome, site)
+                self.work.finish(stage.jobs[key].scenario, newest)
             if newest:
                 newest |= {"wall_rounds": windows, "wall_append_s": time.perf_counter() - began}
                 newest["wall_awaiting_actors"] = len(awaiting_actors)
-                newest |= {"wall_cost_done": self.cost_done, "wall_cost_total": total_cost}
+                newest |= {"wall_cost_done": self.work.done, "wall_cost_total": self.work.total}
             self.messages += newest.get("messages") or 0
             self.progress(len(self.index), self.total, self.messages, newest, self.failed)
         ledger.require_all_results()

@@ -3,6 +3,7 @@ error."""
 
 import os
 import pty
+import re
 import subprocess
 import sys
 from types import SimpleNamespace
@@ -14,6 +15,7 @@ from capray.common.this_machine import WIPE
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
 from capray.sweep.running.progress import ProgressLine, format_time_left
+from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
 
 ROWS = [
     (0, 8, 0, None, 0),
@@ -85,6 +87,29 @@ def test_the_time_left_counts_a_large_cluster_for_more_than_a_small_one(monkeypa
     run_sweep(sweep, tmp_path, engine="local", progress=spend_a_second_on_each_node)
     assert "2/4 trials, 15 s left" in lines[2]
     assert "3/4 trials, 12 s left" in lines[3]
+
+
+def test_the_time_left_follows_what_the_first_seed_of_each_point_has_cost(monkeypatch, tmp_path):
+    now = 0.0
+    monkeypatch.setattr(
+        "capray.sweep.running.progress.time", SimpleNamespace(monotonic=lambda: now)
+    )
+    said = []
+    line = ProgressLine(lambda text: said.append((now, text)))
+
+    def spend_a_second_on_each_millisecond(done, total, messages, newest, failed):
+        nonlocal now
+        now += 1000 * estimate_cpu_s_from_counts(newest) if newest else 0
+        line(done, total, messages, newest, failed)
+
+    # Every request goes to every node, so the cost grows faster than the scenarios suggest.
+    grid = Grid(nodes=(3, 12), durations=("0s",))
+    variant = Variant(label="register", policy="abd")
+    sweep = Sweep(name="s", variants=(variant,), grids=(grid,), seeds=3, at_us=1000, after_us=1000)
+    run_sweep(sweep, tmp_path, engine="local", progress=spend_a_second_on_each_millisecond)
+    for then, text in said[3:6]:
+        minutes, seconds = re.search(r"(?:(\d+) min )?(\d+) s left", text).groups("0")
+        assert 60 * int(minutes) + int(seconds) == pytest.approx(now - then, rel=0.03, abs=1)
 
 
 def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypatch, capsys):

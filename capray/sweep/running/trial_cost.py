@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from capray.common.plain_data import Row
 from capray.errors import UNITS_US, ClusterSizeWarning, can_recommend, warn_input
 from capray.ray_actors.jobs.watchdog import watch_for_stall
 from capray.scenario.scenario import DEFAULT_AFTER_US, Scenario
@@ -177,6 +178,15 @@ def _interpolate_traffic(known: dict[int, list[Traffic]], nodes: int) -> Traffic
 def estimate_cost(scenario: Scenario, pilots: dict[str, Traffic]) -> Cost:
     """Estimate what one trial costs. `pilots` caches the pilots' results."""
     return _add_up_cost(scenario, _find_traffic(scenario, pilots))
+
+
+def estimate_cpu_s_from_counts(row: Row) -> float | None:
+    """Estimate a finished trial's CPU time from its row, or return None if that has no counts."""
+    messages = row.get("messages")
+    operations = row.get("operations", 0)
+    if isinstance(messages, int) and isinstance(operations, int):
+        return messages * MESSAGE_S + operations * OPERATION_S
+    return None
 
 
 def _estimate_seconds_and_requests(scenario: Scenario) -> tuple[float, float]:

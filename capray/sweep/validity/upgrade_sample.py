@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from capray.common.plain_data import Row
 from capray.scenario.scenario import Scenario
-from capray.sweep.running.trial_cost import MESSAGE_S, OPERATION_S, Traffic, estimate_cost
+from capray.sweep.running.trial_cost import Traffic, estimate_cost, estimate_cpu_s_from_counts
 
 MOST_CHEAP_CPU_S = 120
 
@@ -47,9 +47,7 @@ class UpgradeSample:
         return self.keys if self.is_cheap else [key for _, key in self.best.values()]
 
     def _estimate_cpu_s(self, row: Row, scenario: Scenario | None) -> float:
-        messages = row.get("messages")
-        operations = row.get("operations", 0)
-        if isinstance(messages, int) and isinstance(operations, int):
-            return messages * MESSAGE_S + operations * OPERATION_S
+        if (cpu_s := estimate_cpu_s_from_counts(row)) is not None:
+            return cpu_s
         # A real trial has no scenario here, and is only measured again from its record.
         return estimate_cost(scenario, self.pilots).cpu_s if scenario else 0

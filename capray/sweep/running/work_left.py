@@ -1,0 +1,63 @@
+"""Estimate how much of a sweep's work is left, for the remaining time in the progress line.
+
+A scenario alone says little about a trial's cost. A large cluster may send messages between all pairs
+of nodes, or reject every request and cost less than a small one. Each seed also starts with the trials
+that look largest, so such errors do not cancel. As soon as a point has a finished trial, its other
+trials are therefore expected to need as many messages and operations.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+
+from capray.common.plain_data import Row
+from capray.ray_actors.jobs.trial_jobs import estimate_trial_cost
+from capray.scenario.scenario import Scenario
+from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
+
+
+class WorkLeft:
+    """The finished and the remaining work of a run, in the unit of `estimate_trial_cost`."""
+
+    def __init__(self) -> None:
+        self.done = 0.0
+        # The cost and the CPU seconds of the same finished trials, which convert between the units.
+        self.timed_cost = self.timed_cpu_s = 0.0
+        self.begin_stage(())
+
+    def begin_stage(self, scenarios: Iterable[Scenario]) -> None:
+        """Expect one trial for each of `scenarios`, in which the seeds of a point are one object."""
+        scenarios = list(scenarios)
+        self.trials_left = Counter(map(id, scenarios))
+        self.cpu_s_of_point: dict[int, float] = {}
+        self.known_cpu_s = 0.0  # The remaining work of the points in `cpu_s_of_point`.
+        self.known_cost = 0.0  # The same work, as its scenarios suggest.
+        self.cost_left = sum(map(estimate_trial_cost, scenarios))
+
+    def finish(self, scenario: Scenario, row: Row) -> None:
+        """Count a finished trial, whose `row` is empty if the trial has failed."""
+        point = id(scenario)
+        cost = estimate_trial_cost(scenario)
+        cpu_s = estimate_cpu_s_from_counts(row)
+        if cpu_s and self.done:  # The progress line does not time the first trial.
+            self.timed_cost += cost
+            self.timed_cpu_s += cpu_s
+        self.done += cost
+        self.cost_left -= cost
+        self.trials_left[point] -= 1
+        if point in self.cpu_s_of_point:
+            self.known_cpu_s -= self.cpu_s_of_point[point]
+            self.known_cost -= cost
+        elif cpu_s:
+            self.cpu_s_of_point[point] = cpu_s
+            self.known_cpu_s += cpu_s * self.trials_left[point]
+            self.known_cost += cost * self.trials_left[point]
+
+    @property
+    def total(self) -> float:
+        """The finished work, and the remaining work of the present stage."""
+        total = self.done + self.cost_left
+        if self.timed_cpu_s:
+            total += self.known_cpu_s * self.timed_cost / self.timed_cpu_s - self.known_cost
+        return total
