@@ -52,6 +52,7 @@ NAMES = {
     "ray._private.worker:_global_node.get_logs_dir_path": None,
     "ray._private.worker:connect": None,
     f"{SERVICES}:start_ray_process": None,
+    f"{SERVICES}:_site_flags": None,
     "subprocess:list2cmdline": None,
     f"{CONSTANTS}:RAY_DISABLE_FAILURE_SIGNAL_HANDLER": None,
     f"{CONSTANTS}:{UV_RUN_VARIABLE}": None,

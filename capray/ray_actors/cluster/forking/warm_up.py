@@ -18,11 +18,11 @@ from pathlib import Path
 import msgspec
 
 from capray.policies import POLICIES
-from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.simulation.windowed import HostedNode
 
 FILE_NAME = "scenarios.jsonl"
+RUN_US = 1_000_000  # A node builds some of its tables only when it starts.
 
 
 def request_warm_up(folder: Path, scenarios: Iterable[Scenario]) -> None:
@@ -50,6 +50,6 @@ def warm_up_if_requested(folder: Path) -> None:
     for line in lines:
         with suppress(Exception):  # If a node cannot start, the trial itself reports that.
             scenario = msgspec.json.decode(line, type=Scenario)
-            HostedNode(scenario, 0, seed=0).run_window([], SECOND, SECOND)
+            HostedNode(scenario, 0, seed=0).run_window([], RUN_US, RUN_US)
     gc.collect()
     gc.freeze()
