@@ -339,9 +339,8 @@ def _why_undecided(reading: Reading, compared: str, text: str) -> str:
     if reading.low == -NEVER:
         return reading.reason
     if reading.position is not None and not compared.startswith("<"):
-        reading = reading._replace(
-            low=reading.position
-        )  # A story shows an outage by its whole gap.
+        # A story shows an outage by its whole gap.
+        reading = reading._replace(low=reading.position)
     wanted = _wanted(text, reading.low, reading.column)
     is_inside = reading.low <= wanted <= reading.high
     possible = (reading.low, reading.high, *([wanted] if is_inside else []))

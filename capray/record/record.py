@@ -20,6 +20,11 @@ from capray.record.operation_kinds import OPERATION_KINDS, UNKNOWN_KIND, Operati
 Outcome = Literal["ok", "fail", "info"]
 MAX_CPU_USAGE = 0.9  # Above this fraction, real servers often wait for a free core.
 
+# A replica that lacks a write for this long is behind, both when a trial decides whether it has
+# settled and in the metric `convergence`. The value allows for three retransmissions of TCP, or five
+# rounds of the CRDTs' gossip.
+STALLED_US = 2_000_000
+
 
 class Operation(
     msgspec.Struct, kw_only=True, omit_defaults=True, gc=False, forbid_unknown_fields=True

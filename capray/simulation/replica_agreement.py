@@ -119,9 +119,7 @@ def _find_replicas_behind_on_key(states: Mapping[int, KeyState], due_us: int) ->
     due = [name for name, at in disputed.items() if at <= due_us]
     if any(state.merges for state in states.values()):
         return [node for node, it in states.items() if any(map(it.lacks, due))]
-    if not due or len(due) < len(
-        disputed
-    ):  # A later write is on its way, and may replace the others.
+    if not due or len(due) < len(disputed):  # A later write may still replace the others.
         return []
     newest = max(due, key=disputed.__getitem__)
     return [node for node, state in states.items() if state.lacks(newest)]

@@ -30,15 +30,12 @@ from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_version_intervals import KeyVersions
 from capray.measures.inputs.trial_data import TrialData
-from capray.record.record import Record
+from capray.record.record import STALLED_US, Record
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
     Definition("convergence", "V", worse="higher", how="us", line="convergence after healing"),
 )
-# A replica that lacks a write for this long is behind, even if the write came after the heal. The
-# value allows for three retransmissions of TCP, or five rounds of the CRDTs' gossip.
-STALLED_US = 2_000_000
 # The few seconds before a fault show only a part of the lags that a whole trial has, so a cluster
 # that always lags is allowed a multiple of the longest.
 LAG_MARGIN = 3

@@ -59,9 +59,7 @@ def read_loss(row: Row, column: str) -> Reading:
 
 def overwrites_conflicting_writes(row: Row) -> bool:
     """Return whether a trial has the finding that last-write-wins discarded acknowledged writes."""
-    if row.get("discarded_writes") is None and row.get(
-        "conflicts"
-    ):  # Older results lack the count.
+    if row.get("discarded_writes") is None and row.get("conflicts"):  # Old results lack the count.
         return _last_write_wins(row) and not is_linearizable(row)
     return Anomaly.DISCARDED_WRITES in findings_of(row).anomalies
 

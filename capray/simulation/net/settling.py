@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from capray.record.record import Unsettled
+from capray.record.record import STALLED_US, Unsettled
 from capray.replica import MINUTE, SECOND, PendingWork, majority
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import DEFAULT_AFTER_US
@@ -34,7 +34,6 @@ if TYPE_CHECKING:
 
 STEP_US = 10 * SECOND
 LIMIT_US = 10 * MINUTE  # The workload ends this long after the last fault, settled or not.
-IN_FLIGHT_US = 2 * SECOND  # Replicas may still differ in the writes that are younger than this.
 DISAGREED = "still disagreed with another replica"
 # The nodes report two microseconds before the workload ends, and the network decides in the next.
 LEAD_US = 2
@@ -94,8 +93,8 @@ class Settling:
         self.unsettled, can_improve = self._assess()
         if self._has_endless_fault():
             self.unsettled.extend(self._deposed_leaders(self._members()))
-        if can_improve or self.due_us < self._calm_since() + DEFAULT_AFTER_US - IN_FLIGHT_US:
-            self.due_us = self.load_us - IN_FLIGHT_US
+        if can_improve or self.due_us < self._calm_since() + DEFAULT_AFTER_US - STALLED_US:
+            self.due_us = self.load_us - STALLED_US
         for node in sorted(self._replicas_behind()):
             self.unsettled.append(
                 Unsettled(node, DISAGREED, can_lose_writes=False, can_cause_outage=False)
