@@ -1,12 +1,16 @@
 """Format the manual's comparisons with real servers from the stored results."""
 
+import math
 import textwrap
+from collections.abc import Callable
 from pathlib import Path
 from statistics import median
 
 from capray.addons.builtin_studies.differential import accuracy
+from capray.addons.builtin_studies.differential.limits import distance, format_limits, summarize
 from capray.addons.builtin_studies.differential.predictions import read_judged_schedules
 from capray.common.plain_data import Row
+from capray.measures.readings import GROWTH_MARK, WRITE_OUTAGE, Limits, read
 from capray.plotting.points.applicability import is_loss_measurable
 from capray.policies.profiles import all_profiles
 from capray.sweep.results import Results
@@ -53,14 +57,19 @@ def tabulate_errors() -> str:
 
 
 def judge_goals(schedules: list[Row]) -> tuple[int, list[tuple[str, bool]]]:
-    """Return the number of outages, and each goal's value with whether it meets that goal."""
+    """Return the number of outages, and each goal's value with whether it surely meets that goal."""
     own = [*filter(accuracy.OUTAGE.counts, accuracy.predictions(schedules, accuracy.OUTAGE))]
-    errors = accuracy.Errors.of([it.predicted - it.real for it in own])
+    errors = accuracy.Errors.of([it.error for it in own])
     chance = accuracy.errors_by_chance(own)
-    ratios = (errors.median / chance.median, errors.percentile_90 / chance.percentile_90)
-    share = sum(it.is_in_range for it in own) / len(own)
-    cells = [(f"{ratio:.2f}", ratio <= 1.15) for ratio in ratios]
-    return len(own), [*cells, (f"{share:.1%}", share >= 0.84)]
+    ratios = map(_divide, errors[:2], chance[:2])
+    share = accuracy.count_in_range(own, 1 / len(own))
+    cells = [(format_limits(ratio, "{:.2f}"), ratio.most <= 1.15) for ratio in ratios]
+    return len(own), [*cells, (format_limits(share, "{:.1%}"), share.least >= 0.84)]
+
+
+def _divide(error: Limits, chance: Limits) -> Limits:
+    most = error.most / chance.least if chance.least else math.inf
+    return Limits(error.least / chance.most, most)
 
 
 def schedules_with_goals() -> dict[str, list[Row]]:
@@ -104,21 +113,31 @@ def list_known_differences() -> str:
 
 
 def _compare_procedure(simulated: list[Row], real: list[Row]) -> tuple[str, ...]:
-    """Return the cells of one procedure. The simulated outage is bold if it misses the goal."""
+    """Return the cells of one procedure. The simulated outage is bold unless it surely is close."""
 
     def count_losses(rows: list[Row]) -> str:
         if not all(map(is_loss_measurable, rows)):
             return "not measurable"
-        return f"{sum(bool(row['lost_writes']) for row in rows)} of {len(rows)}"
+        losses = [read(row, "lost_writes").limits for row in rows]
+        proven = sum(it.least > 0 for it in losses)
+        is_open = any(it.least == 0 < it.most for it in losses)
+        return f"{proven}{GROWTH_MARK * is_open} of {len(rows)}"
 
-    outages_s = [row["gap_write_us"] / 1e6 for row in real]
-    predicted_s, real_s = median(row["gap_write_us"] for row in simulated) / 1e6, median(outages_s)
-    is_close = abs(predicted_s - real_s) <= max(0.5, real_s / 5)
+    def summarize_outages(statistic: Callable[[list[float]], float], rows: list[Row]) -> Limits:
+        outages_us = (read(row, WRITE_OUTAGE).limits for row in rows)
+        return Limits(*(it / 1e6 for it in summarize(statistic, outages_us)))
+
+    outages_s = [summarize_outages(statistic, real) for statistic in (median, min, max)]
+    predicted_s = summarize_outages(median, simulated)
+    is_close = distance(predicted_s, outages_s[0]).most <= max(0.5, outages_s[0].least / 5)
+    predicted, typical, shortest, longest = (
+        format_limits(it, "{:.2f}") for it in (predicted_s, *outages_s)
+    )
     busy = sum(row["machine_busy"] for row in real)
     return (
         f"{len(real)}" + f" ({busy} busy)" * bool(busy),
-        f"{real_s:.2f}" + f" ({min(outages_s):.2f} to {max(outages_s):.2f})" * (len(real) > 1),
-        f"{predicted_s:.2f}" if is_close else f"**{predicted_s:.2f}**",
+        typical + f" ({shortest} to {longest})" * (len(real) > 1),
+        predicted if is_close else f"**{predicted}**",
         *map(count_losses, (real, simulated)),
     )
 

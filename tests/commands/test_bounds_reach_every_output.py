@@ -17,6 +17,7 @@ QUICK = {
     **dict.fromkeys(("run", "run-seeds", "require-loss", "require-outage"), DOUBTS),
     "worse-loss": ("unsettled", "unchecked", "since start"),
     "worse-outage": ("unsettled", "never ended"),
+    "differential": ("unsettled", "sparse", "never ended"),
     "sweep": ("unsettled", "sparse", "never converged", "no write"),
     **dict.fromkeys(("choose", "compare", "cap_tradeoff"), ("unsettled", "no write")),
 }

@@ -7,6 +7,9 @@ precision of the measurement. Two clauses keep the precision from hiding a quali
   trial that lost something. Otherwise one lost write would agree with a model that never loses any.
 - An event that never happened agrees only with a simulated trial in which it never happened.
 
+If some values are only bounds, a verdict must hold for all values that those bounds allow. Otherwise
+the comparison is undecided.
+
 The rule does not look at the distribution inside the range. A real value between two distinct
 outcomes of the simulation therefore agrees, although no simulated trial is close to it.
 """
@@ -14,10 +17,14 @@ outcomes of the simulation therefore agrees, although no simulated trial is clos
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable
+import sys
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from capray.measures.readings import Kind, Limits, Reading
+
 NEVER = math.inf  # The time of an event that did not happen before the trial ended.
+LARGEST = sys.float_info.max  # The most that a lower bound allows, apart from `NEVER`.
 ROUNDING = 1e-9  # Sums such as 0.1 + 0.2 must not decide a verdict.
 
 
@@ -74,3 +81,29 @@ def judge_agreement(
         is_possible = any(happened) if is_loss else bool(happened)
         agrees = is_possible and min(happened) - margin <= real <= max(happened) + margin
     return Agreement(agrees, lowest, highest, len(trials) - len(known))
+
+
+def judge_readings(
+    real: Reading, simulated: Sequence[Reading], precision: float = 0, *, is_loss: bool = False
+) -> bool | None:
+    """Apply `judge_agreement` to values that may be bounds, and return None if it is undecided."""
+
+    def agrees(value: float, values: Iterable[float]) -> bool | None:
+        return judge_agreement(value, values, precision, is_loss=is_loss).agrees
+
+    if real.rank is None or all(it.rank is None for it in simulated):
+        return None
+    least, most = _ends(real)
+    lows, highs = zip(*(_ends(it) for it in simulated if it.kind is not Kind.NOT_APPLICABLE))
+    if all(agrees(value, values) for value in (least, most) for values in (lows, highs)):
+        return True
+    nearest = min(max(min(lows), least), most)
+    may_both_be_endless = min(most, max(highs)) >= LARGEST
+    return None if may_both_be_endless or agrees(nearest, lows + highs) else False
+
+
+def _ends(reading: Reading) -> Limits:
+    """Return a reading's limits as values of `judge_agreement`, for which infinity is `NEVER`."""
+    if reading.never_ended:
+        return Limits(NEVER, NEVER)
+    return Limits(reading.limits.least, min(reading.limits.most, LARGEST))

@@ -7,17 +7,18 @@ trial from its scenario.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.addons.real_servers.agreement import NEVER, judge_agreement
+from capray.addons.real_servers.agreement import NEVER, judge_agreement, judge_readings
 from capray.addons.real_servers.cost import poll_interval_us
 from capray.addons.real_servers.database_lookup import registered_databases
 from capray.addons.real_servers.struck_nodes import faults_as_they_struck
 from capray.measures.findings import unit_of
 from capray.measures.measure import measure
-from capray.measures.readings import read
+from capray.measures.readings import WRITE_OUTAGE, Kind, Reading, combine, read, word
 from capray.record.record import Record
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.scenario import Scenario
@@ -56,6 +57,8 @@ class ComparedMetric(NamedTuple):
             or the metric is not judged.
         precision: The precision of the real value, in the metric's unit.
         unknown_trials: The number of simulated trials that have no value.
+        readings: The readings of `real`, `lowest` and `highest`, which say whether each is a bound.
+            A checker's verdict has none.
     """
 
     column: str
@@ -65,6 +68,7 @@ class ComparedMetric(NamedTuple):
     is_outside: bool | None
     precision: float = 0
     unknown_trials: int = 0
+    readings: Sequence[Reading] = ()
 
 
 def scenario_as_real_trial_began(scenario: Scenario, real: Record) -> Scenario:
@@ -167,12 +171,41 @@ def compare_with_simulation(
     """
     table = []
     for column in columns:
-        value = value_or_never(real, column)
-        values = [value_or_never(row, column) for row in simulated]
+        value = _known_value(real, column)
+        values = [_known_value(row, column) for row in simulated]
         if any(each is not None for each in (value, *values)):
             precision = precision_of(column, scenario) if scenario else 0
-            table.append(compare_metric(column, value, values, precision))
+            metric = compare_metric(column, value, values, precision)
+            if not any(isinstance(each, str) for each in (value, *values)):
+                trials = [read(row, column) for row in simulated]
+                metric = with_readings(metric, read(real, column), trials)
+            table.append(metric)
     return table
+
+
+def _known_value(row: Mapping[str, Any], column: str) -> Any:
+    """Return `value_or_never`, unless the stored value proves nothing."""
+    if read(row, column).kind is Kind.UNKNOWN:
+        return "unknown" if isinstance(row.get(column), str) else None
+    return value_or_never(row, column)
+
+
+def with_readings(
+    metric: ComparedMetric, real: Reading, simulated: Sequence[Reading]
+) -> ComparedMetric:
+    """Return a comparison whose verdict and text allow for the values that are only bounds."""
+    agrees = judge_readings(real, simulated, metric.precision, is_loss=_is_loss(metric.column))
+    if agrees and real.never_ended and metric.column == WRITE_OUTAGE:
+        agrees = None  # Two unfinished outages need not have begun together, or end together.
+    known = [it for it in simulated if it.rank is not None]
+    return metric._replace(
+        is_outside=None if agrees is None or metric.column in NOT_JUDGED else not agrees,
+        readings=(real, combine(known, min), combine(known, max)),
+    )
+
+
+def _is_loss(column: str) -> bool:
+    return column.startswith("lost_write")
 
 
 def compare_metric(
@@ -181,7 +214,7 @@ def compare_metric(
     """Compare one real value with the simulated values of the same metric."""
     if isinstance(real, str) or any(isinstance(value, str) for value in simulated):
         return _compare_verdict(column, real, simulated)
-    is_loss = column.startswith("lost_write")
+    is_loss = _is_loss(column)
     agrees, lowest, highest, unknown = judge_agreement(real, simulated, precision, is_loss=is_loss)
     is_outside = None if agrees is None or column in NOT_JUDGED else not agrees
     return ComparedMetric(column, real, lowest, highest, is_outside, precision, unknown)
@@ -201,12 +234,18 @@ def compared_metric_as_json(metric: ComparedMetric) -> dict[str, Any]:
     """Return a comparison as JSON data. JSON has no infinity, so flags mark what never happened."""
     fields = {name: None if value == NEVER else value for name, value in metric._asdict().items()}
     never = {"real_never": metric.real == NEVER, "simulated_never": metric.highest == NEVER}
-    return fields | never
+    kinds = zip(("real", "lowest", "highest"), (it.kind.value for it in metric.readings))
+    return fields | never | {"readings": dict(kinds)}
 
 
 def format_comparison(metric: ComparedMetric) -> list[str]:
     """Return the real value, the simulated range and the verdict of a comparison as text."""
     real, lowest, highest = (_format(metric.column, value) for value in metric[1:4])
+    if metric.readings:
+        show = partial(_format, metric.column)
+        real, lowest, highest = (
+            show(None) if it.rank is None else word(it, show) for it in metric.readings
+        )
     joint = " or " if isinstance(metric.lowest, str) else " to "
     simulated = joint.join(dict.fromkeys((lowest, highest)))
     if metric.unknown_trials and metric.lowest is not None:

@@ -1,16 +1,18 @@
 """Draw predicted against real values, with one square panel for each metric.
 
 Each marker is one trial on real servers, and its vertical line is the range of the simulated trials.
-experiments/differential.py uses this figure.
+A bound is a bar with an arrow. experiments/differential.py uses this figure.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from html import escape
 from textwrap import wrap
 from typing import NamedTuple
 
 from capray.common.theme import LIGHT, format_count
+from capray.measures.readings import Kind
 from capray.plotting.curves.layout.curve_scales import round_ticks
 from capray.plotting.curves.layout.plot_frame import MARGIN, Pen, draw_legend
 from capray.plotting.drawing.canvas import Drawing
@@ -21,16 +23,29 @@ WIDTH, SIDE, SCALE, INSET = 830, 222, 48, 6  # pixels
 TITLE = "Predicted against real values under random fault schedules"
 
 
+class ScatterValue(NamedTuple):
+    """A number, and whether it is exact, a lower bound or an upper bound."""
+
+    position: float
+    kind: Kind
+
+    @property
+    def direction(self) -> int:
+        """1 if the true value can be higher, -1 if it can be lower, and 0 if it is exact."""
+        return {Kind.AT_LEAST: 1, Kind.AT_MOST: -1}.get(self.kind, 0)
+
+
 class ScatterPoint(NamedTuple):
     """One real value with the median and the range of the simulated values."""
 
     database: str
     policy: str
-    real: float
-    predicted: float
-    lowest: float
-    highest: float
+    real: ScatterValue
+    predicted: ScatterValue
+    lowest: ScatterValue
+    highest: ScatterValue
     is_busy: bool
+    tooltip: str
 
 
 class ScatterPanel(NamedTuple):
@@ -67,6 +82,12 @@ def draw_predicted_vs_real(panels: Sequence[ScatterPanel], trials: int) -> str:
     )
     if any(point.is_busy for point in points):
         caption += " An open marker is a trial for which the machine was too busy."
+    if any(point.real.direction or point.predicted.direction for point in points):
+        caption += (
+            " A bar with an arrow is a bound, and the arrow points to where the value can be."
+        )
+    if any(point.lowest.direction or point.highest.direction for point in points):
+        caption += " A range is dotted if one of its ends is a bound."
     for line in wrap(caption, 132):
         figure.y += 15
         figure.text(MARGIN, line, 11.5, "faint")
@@ -84,7 +105,7 @@ def _draw_panel(
     figure: Drawing, left: float, points: Sequence[ScatterPoint], pens: Mapping[str, Pen]
 ) -> None:
     """Draw a panel whose two axes have the same scale, below the title at the drawing's `y`."""
-    values = [value for it in points for value in (it.real, it.lowest, it.highest)]
+    values = [value.position for it in points for value in (it.real, it.lowest, it.highest)]
     lowest, highest = min(values), max(values)
     ticks = round_ticks(lowest, highest, 5) if lowest < highest else round_ticks(0, highest or 1, 5)
     first, last, bottom = ticks[0].position, ticks[-1].position, figure.y + 8 + SIDE
@@ -103,9 +124,28 @@ def _draw_panel(
     turn = f"rotate(-90 {left - 30:g} {bottom - SIDE / 2:g})"
     figure.parts[-1] = f'<g transform="{turn}">{figure.parts[-1]}</g>'
     for point in points:
-        pen, x = pens[point.database], left + along(point.real)
-        line = pen.stroke(
-            f"M{x:g} {bottom - along(point.lowest):g}V{bottom - along(point.highest):g}"
+        pen, x = pens[point.database], left + along(point.real.position)
+        y, low, high = (
+            bottom - along(it.position) for it in (point.predicted, point.lowest, point.highest)
         )
-        marker = pen.marker(x, bottom - along(point.predicted), point.is_busy)
-        figure.parts.append(pen.group(line + marker, "trial"))
+        dash = "dot" if point.lowest.direction or point.highest.direction else "solid"
+        line = pen._replace(style=pen.style._replace(dash=dash)).stroke(f"M{x:g} {low:g}V{high:g}")
+        arrows = _draw_bound(x, y, point.real.direction, 0)
+        arrows += _draw_bound(x, y, 0, -point.predicted.direction)
+        marker = pen.stroke(arrows) if arrows else ""
+        if point.is_busy or not arrows:
+            marker += pen.marker(x, y, point.is_busy)
+        title = f"<title>{escape(point.tooltip)}</title>"
+        figure.parts.append(pen.group(title + line + marker, "trial"))
+
+
+def _draw_bound(x: float, y: float, right: int, down: int) -> str:
+    """Return the path of a bar at a point with an arrow in a direction, or "" without one."""
+    if not (right or down):
+        return ""
+
+    def corner(along: float, across: float) -> str:
+        return f"{x + along * right + across * down:g} {y + along * down + across * right:g}"
+
+    bar = f"M{corner(0, -4)}L{corner(0, 4)}"
+    return f"{bar}M{corner(0, 0)}L{corner(8, 0)}M{corner(5, -2.5)}L{corner(8, 0)}L{corner(5, 2.5)}"

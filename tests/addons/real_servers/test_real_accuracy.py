@@ -4,10 +4,11 @@ import os
 
 import numpy as np
 import pytest
-from generators.validation_tables import newest_draws, newest_schedules
+from generators.validation_tables import judge_goals, newest_draws, newest_schedules
 
 from capray.addons.builtin_studies.differential import accuracy
 from capray.addons.builtin_studies.differential.judge import measure_trial
+from capray.addons.builtin_studies.differential.limits import reading_as_json
 from capray.addons.builtin_studies.differential.predictions import (
     combine_digests,
     read_judged_schedules,
@@ -20,6 +21,7 @@ from capray.addons.builtin_studies.differential.schedules import (
 )
 from capray.addons.real_servers.comparison import scenario_as_real_trial_began, with_fixed_length
 from capray.measures.measure import measure
+from capray.measures.readings import read
 from capray.record.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -39,6 +41,7 @@ def schedule(name, real_s, simulated_s, lost=(0, [0, 0]), **fields):
         "rejects": {"right": False},
         "machine_busy": False,
         "is_repeated": False,
+        "wrong_outage_readings": {},
         "seal": "a",
         "first_digest": "a",
         "values": {
@@ -67,6 +70,60 @@ def test_the_errors_count_busy_trials_and_name_what_they_leave_out():
     assert "In 1 schedule of etcd, `gap_write_us` could not be measured" in text
     assert "too busy in 1 of the 4" in text and "1 earlier attempt" in text
     assert accuracy.draw_plot(schedules).count('class="trial"') == 3 + 4 + 4
+
+
+def with_outage(name, real, simulated):
+    """Return a schedule whose outages are stored from these result rows."""
+    line = schedule(name, 0, [0])
+    line["values"]["gap_write_us"] |= {
+        "real": real["gap_write_us"],
+        "simulated": [row["gap_write_us"] for row in simulated],
+        "real_reading": reading_as_json(read(real, "gap_write_us")),
+        "simulated_readings": [reading_as_json(read(row, "gap_write_us")) for row in simulated],
+    }
+    return line
+
+
+def outage(seconds, **flags):
+    return {"gap_write_us": seconds * 1_000_000, **flags}
+
+
+UNFINISHED, SPARSE = {"gap_write_censored": True}, {"outage_unresolved_write": True}
+
+
+@pytest.mark.parametrize(
+    ("real", "simulated", "error", "in_range"),
+    [
+        (outage(30), [outage(30)] * 3, "0.00", "1"),
+        (outage(30, **UNFINISHED), [outage(30, **UNFINISHED)] * 3, "0.00+", "0+"),
+        (outage(30, **UNFINISHED), [outage(5)] * 3, "25.00+", "0"),
+        (outage(30), [outage(30, **SPARSE)] * 3, "<=30.00", "0+"),
+        (outage(6), [outage(4), outage(5), outage(30, **UNFINISHED)], "1.00", "1"),
+    ],
+)
+def test_an_error_is_exact_only_if_no_bound_can_move_it(real, simulated, error, in_range):
+    row = accuracy.tables([with_outage("a", real, simulated)])[accuracy.OUTAGE.title][-1]
+    assert (row[2], row[5]) == (error, in_range)
+
+
+def test_the_headline_the_plot_and_the_goals_do_not_take_a_bound_for_a_good_prediction():
+    unfinished = outage(30, **UNFINISHED)
+    schedules = [
+        with_outage("a", unfinished, [outage(20), unfinished, unfinished]),
+        with_outage("b", outage(9, **SPARSE), [outage(9)] * 3),
+    ]
+    headline = accuracy.headline(schedules)
+    assert "off by a median of at least 0.00 s" in headline
+    assert "1 of 1 error is only a bound" in headline
+    assert "leave out 1 schedule for which a bound" in headline
+    assert "a: real at least 30.00, predicted at least 30.00" in accuracy.draw_plot(schedules)
+    assert [is_met for _, is_met in judge_goals(schedules)[1]] == [False] * 3
+
+
+def test_a_line_without_readings_opens_and_says_that_it_has_none():
+    line = schedule("a", 4, [3, 5, 5])
+    del line["wrong_outage_readings"]
+    assert "did not record which values are only bounds" in " ".join(accuracy.remarks([line]))
 
 
 def test_the_rules_of_thumb_follow_from_the_timeout():
@@ -105,7 +162,7 @@ def test_a_third_of_the_stored_schedules_lose_writes_in_the_simulation(policy):
     ordinary = [it for it in newest_schedules() if not it["schedule"].endswith("-long")]
     own = [it for it in ordinary if it["policy"] == policy]
     found = accuracy.predictions(own, accuracy.LOSS)
-    assert 3 * sum(it.predicted > 0 for it in found) >= len(found) >= 10
+    assert 3 * sum(it.predicted.least > 0 for it in found) >= len(found) >= 10
 
 
 @pytest.mark.extended
@@ -131,6 +188,9 @@ def test_the_stored_figures_come_from_the_present_model_in_every_scenario(policy
             for column, values in line["values"].items():
                 assert metrics[column] == values["real"], anew
                 assert trial[column] == values["simulated"][position], anew
+                readings = [reading_as_json(read(row, column)) for row in (metrics, trial)]
+                stored = [values["real_reading"], values["simulated_readings"][position]]
+                assert readings == stored, anew
 
 
 def test_a_change_of_any_simulated_trial_breaks_the_seal():

@@ -52,6 +52,36 @@ def test_lost_write_counts_agree_by_magnitude_and_a_loss_never_agrees_with_zero(
     assert judge_agreement(real, simulated, precision=12, is_loss=True).agrees is agrees
 
 
+SPARSE, UNFINISHED = {"outage_unresolved_write": True}, {"gap_write_censored": True}
+UNSETTLED = {"unsettled_loss": True}
+
+
+@pytest.mark.parametrize(
+    ("column", "real", "simulated", "cells", "is_outside"),
+    [
+        ("lost_writes", (9, UNSETTLED), (9, {}), ["9+", "9"], None),
+        ("lost_writes", (0, {}), (0, UNSETTLED), ["0", "0+"], None),
+        ("lost_writes", (0, {}), (9, UNSETTLED), ["0", "9+"], True),
+        ("lost_writes", (90, {}), (9, UNSETTLED), ["90", "9+"], None),
+        ("lost_writes", (90, UNSETTLED), (9, {}), ["90+", "9"], True),
+        ("lost_writes", (0, {"availability_write": 0.0}), (0, {}), ["no value", "0"], None),
+        ("gap_write_us", (9e6, SPARSE), (9e6, {}), ["<=9.00 s", "9.00 s"], None),
+        ("gap_write_us", (3e6, SPARSE), (9e6, {}), ["<=3.00 s", "9.00 s"], True),
+        # Both outages are shorter than the precision of 1 s, so all their possible values agree.
+        ("gap_write_us", (8e5, SPARSE), (6e5, SPARSE), ["<=0.80 s", "<=0.60 s"], False),
+        ("gap_write_us", (9e6, UNFINISHED), (9e6, UNFINISHED), [">9.00 s", ">9.00 s"], None),
+    ],
+)
+def test_a_bound_decides_only_what_holds_for_all_its_values(
+    column, real, simulated, cells, is_outside
+):
+    scenario = from_dict({"policy": "etcd", "nodes": 3, "workload": {"rate": 2, "deadline": "1s"}})
+    real, simulated = ({column: value, **flags} for value, flags in (real, simulated))
+    [metric] = compare_with_simulation(real, [simulated], scenario, [column])
+    assert format_comparison(metric)[:2] == cells
+    assert metric.is_outside is is_outside
+
+
 def test_the_precision_of_a_real_trial_is_derived_from_the_request_timeout():
     fault = {"shape": "majority", "at": "10s", "for": "40s"}
     workload = {"rate": 4, "read_share": 0.25, "deadline": "2s"}

@@ -79,13 +79,15 @@ def test_a_requirement_is_not_confirmed_by_a_trial_on_a_busy_machine(servers, mo
 
 
 def test_an_unknown_real_loss_does_not_agree_with_a_simulated_loss_of_zero():
-    def row(lost_writes):
-        trial = {"lost_writes": lost_writes, "gap_write_us": 0, "stale_share_ordered": 0.0}
+    def row(lost_writes, **flags):
+        trial = {"lost_writes": lost_writes, "gap_write_us": 0, "stale_share_ordered": 0.0, **flags}
         return FaultRow(usual_faults.UsualFault("a node is isolated", {}), "", {0: trial})
 
     scenario = from_dict({"policy": "redis", "nodes": 3})
     assert real_faults.compare_rows(row(0), row(0), scenario)[0].is_outside is False
     assert real_faults.compare_rows(row(None), row(0), scenario)[0].is_outside is None
+    unsettled = row(0, unsettled_loss=True)
+    assert real_faults.compare_rows(unsettled, row(0), scenario)[0].is_outside is None
 
 
 def test_a_missing_server_is_reported_before_any_trial_runs(servers, monkeypatch, capsys):

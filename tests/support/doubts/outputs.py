@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from .faults import Texts, can_skip
+from .real_trials import copy_first_schedule, simulate_locally
 from .states import overwrite
 from .texts import read_texts
 
@@ -51,18 +52,21 @@ OPTIONS = {
     "sensitivity": "--policy redis",
     "loss_probability": "--policy redis",
 }
-NEED_SERVERS = {"differential"}  # Its rows come from real servers, so the test cannot run it.
+# This script needs real servers, unless it judges stored real trials.
+JUDGE_STORED = "experiment differential --stored --power --out out"
 
 
 def list_outputs() -> dict[str, str]:
-    """Return the commands of each output, which are those above and one for each script."""
+    """Return the commands of each output, which are those above and one for each script.
+
+    No script is exempt. If one shows no value of the rows, `find_faults` checks that it names none
+    of their metrics either.
+    """
     from capray.sweep.study_framework.scripts import scripts
 
     small = "--scale ci --seeds 1 --engine local --out out"
-    return COMMANDS | {
-        name: f"experiment {name} {small} {OPTIONS.get(name, '')}"
-        for name in sorted(scripts().keys() - NEED_SERVERS)
-    }
+    commands = {it: f"experiment {it} {small} {OPTIONS.get(it, '')}" for it in sorted(scripts())}
+    return COMMANDS | commands | {"differential": JUDGE_STORED}
 
 
 def run_output(name: str, states: Sequence[str]) -> Texts:
@@ -121,6 +125,9 @@ def _run_in_state(commands: str, state: str, trials: OverwrittenTrials) -> dict[
         if command.startswith("compare"):  # The sweeps are another output.
             printed = io.StringIO()
             earlier = set(Path().rglob("*"))
+        if command == JUDGE_STORED:
+            copy_first_schedule(Path("out"))
+            simulate_locally()
         trials.state = "exact" if command.startswith("=") else state
         words = shlex.split(command.lstrip("="))
         sys.argv = ["capray", *(word.replace("{root}", str(ROOT)) for word in words)]

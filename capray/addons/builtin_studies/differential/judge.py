@@ -22,7 +22,7 @@ from capray.common.plain_data import Row
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure
-from capray.measures.readings import Doubt, flag_metric_of, read, times_an_event
+from capray.measures.readings import Doubt, Reading, is_needed_for_readings, read
 from capray.ray_actors.engines.engine import Engine
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.record import Record
@@ -46,11 +46,12 @@ class ScheduleVerdict(NamedTuple):
 
     Attributes:
         scenario: The scenario that was simulated.
-        simulated: The seed, the digest and the compared metrics of each simulated trial.
+        simulated: The result of `measure_trial` for each simulated trial.
         real: The compared metrics of the real trial. Those that it cannot show are left out.
+        real_readings: The reading of each compared metric of the real trial.
         rejects: Whether the real trial differs from each model with a wrong timeout that was tried.
         is_repeated: Whether a later attempt has replaced this trial, which a busy machine disturbed.
-        wrong_outages_us: The simulated write outages of each model with a wrong timeout.
+        wrong_trials: The simulated trials of each model with a wrong timeout.
     """
 
     row: Row
@@ -60,7 +61,8 @@ class ScheduleVerdict(NamedTuple):
     real: Mapping[str, Any] = {}
     rejects: Mapping[str, bool] = {}
     is_repeated: bool = False
-    wrong_outages_us: Mapping[str, Sequence[int | None]] = {}
+    wrong_trials: Mapping[str, Sequence[Row]] = {}
+    real_readings: Mapping[str, Reading] = {}
 
     @property
     def differences(self) -> list[ComparedMetric]:
@@ -72,8 +74,12 @@ class ScheduleVerdict(NamedTuple):
         """The reason why the trial shows neither agreement nor disagreement, or ""."""
         if self.row.get("machine_busy"):
             return "the machine was too busy"
-        unknown = [METRICS[metric.column] for metric in self.metrics if metric.is_outside is None]
-        return f"no value for {' and '.join(unknown)}" if unknown and not self.differences else ""
+        undecided = [] if self.differences else [it for it in self.metrics if it.is_outside is None]
+        names: dict[str, list[str]] = {}
+        for metric in undecided:
+            lack = "no value" if None in (metric.real, metric.lowest) else "only a bound"
+            names.setdefault(lack, []).append(METRICS[metric.column])
+        return ", and ".join(f"{lack} for {' and '.join(own)}" for lack, own in names.items())
 
     @property
     def verdict(self) -> str:
@@ -99,9 +105,9 @@ def seeds_with_real_leader(scenario: Scenario, real: Record) -> list[int]:
 
 
 def measure_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
-    """Return a trial's seed, its digest, and the compared metrics with their censoring flags."""
+    """Return a trial's seed, its digest, and the compared metrics with what qualifies them."""
     metrics = measure_like_real_trial(scenario, record)
-    flags = map(flag_metric_of, filter(times_an_event, METRICS))
+    flags = filter(is_needed_for_readings, metrics)
     compared = {column: metrics.get(column) for column in (*METRICS, *flags)}
     return {"seed": record.seed, "digest": record.digest(), **compared}
 
@@ -131,10 +137,8 @@ def judge_schedules(
     for number, (row, record) in enumerate(zip(rows, records)):
         # Measuring the record again keeps a stored trial comparable after a metric is corrected.
         metrics, scenario = measure(record), models[number, ""]
-        hidden = {Doubt.UNAVAILABLE_WRITES, Doubt.UNCHECKED_WRITES}
-        columns = [
-            it for it in METRICS if metrics.get(it) or hidden.isdisjoint(read(metrics, it).doubts)
-        ]
+        readings = {column: read(metrics, column) for column in METRICS}
+        columns = [column for column in METRICS if not _is_beyond_servers(readings[column])]
         tables = {
             name: compare_with_simulation(metrics, simulated[number, name], scenario, columns)
             for name in ("", *WRONG_TIMEOUTS)
@@ -143,9 +147,14 @@ def judge_schedules(
         table, real = tables.pop(""), {column: metrics.get(column) for column in columns}
         rejects = {name: any(it.is_outside for it in own) for name, own in tables.items()}
         details = (simulated[number, ""], real, rejects, row["record"] not in current)
-        outages = {name: [it["gap_write_us"] for it in simulated[number, name]] for name in tables}
-        verdicts.append(ScheduleVerdict(row, table, scenario, *details, outages))
+        wrong_trials = {name: simulated[number, name] for name in tables}
+        verdicts.append(ScheduleVerdict(row, table, scenario, *details, wrong_trials, readings))
     return verdicts
+
+
+def _is_beyond_servers(real: Reading) -> bool:
+    """Return whether real servers cannot show a metric, as Cassandra cannot show lost writes."""
+    return real.position is None and Doubt.UNCHECKED_WRITES in real.doubts
 
 
 def _simulate_models(

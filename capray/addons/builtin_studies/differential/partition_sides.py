@@ -52,10 +52,8 @@ def compare_sides(results: Results) -> list[Row]:
 
 
 def _compared_metrics(line: Row) -> list[ComparedMetric]:
-    return [
-        ComparedMetric(*(fields[name] for name in ComparedMetric._fields))
-        for fields in line["comparison"]
-    ]
+    names = [it for it in ComparedMetric._fields if it != "readings"]  # Availability is exact.
+    return [ComparedMetric(*(fields[name] for name in names)) for fields in line["comparison"]]
 
 
 def _verdict(line: Row) -> str:

@@ -3,6 +3,8 @@
 A real trial is evidence for a model only if the model has not changed since, because the trial may
 have been used to correct it. So each line keeps a seal, which is the digest that all its
 simulated trials had when the real trial was new. Judging the trial again never moves that seal.
+
+Beside its values, a line has their readings (limits.py), which say whether each is only a bound.
 """
 
 from __future__ import annotations
@@ -15,10 +17,12 @@ from typing import Any
 import msgspec
 
 from capray.addons.builtin_studies.differential.judge import METRICS, ScheduleVerdict
+from capray.addons.builtin_studies.differential.limits import reading_as_json
 from capray.addons.builtin_studies.differential.timeouts import failover_timeout_us
 from capray.addons.real_servers.comparison import compared_metric_as_json, format_comparison
 from capray.common.plain_data import Row
 from capray.errors import describe_error, invalid_value
+from capray.measures.readings import WRITE_OUTAGE, read
 from capray.scenario.scenario import Scenario
 
 VERDICTS = "verdicts.jsonl"
@@ -88,6 +92,8 @@ def _summarize(verdict: ScheduleVerdict, seal: str | None) -> Row:
             "real": verdict.real[column],
             "rule_of_thumb": estimate,
             "simulated": [trial[column] for trial in trials],
+            "real_reading": reading_as_json(verdict.real_readings[column]),
+            "simulated_readings": _list_readings(trials, column),
         }
         for column, estimate in rules_of_thumb(verdict.scenario).items()
         if column in verdict.real
@@ -104,13 +110,22 @@ def _summarize(verdict: ScheduleVerdict, seal: str | None) -> Row:
         "comparison": list(map(compared_metric_as_json, verdict.metrics)),
         "values": values,
         "rejects": {"right": bool(verdict.differences), **verdict.rejects},
-        "wrong_outages_us": dict(verdict.wrong_outages_us),
+        "wrong_outages_us": {
+            name: [it[WRITE_OUTAGE] for it in own] for name, own in verdict.wrong_trials.items()
+        },
+        "wrong_outage_readings": {
+            name: _list_readings(own, WRITE_OUTAGE) for name, own in verdict.wrong_trials.items()
+        },
         "first_seed": trials[0]["seed"],
         "first_digest": trials[0]["digest"],
         "seeds": [trial["seed"] for trial in trials],
         "digests": [trial["digest"] for trial in trials],
         "seal": seal,
     }
+
+
+def _list_readings(trials: Sequence[Row], column: str) -> list[Row]:
+    return [reading_as_json(read(trial, column)) for trial in trials]
 
 
 def read_judged_schedules(directory: Path) -> list[Row]:

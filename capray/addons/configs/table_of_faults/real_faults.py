@@ -7,7 +7,8 @@ from a setting that only one side has. The result names every setting that was l
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import math
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -31,6 +32,7 @@ from capray.addons.real_servers.comparison import (
     compared_metric_as_json,
     format_comparison,
     precision_of,
+    with_readings,
 )
 from capray.addons.real_servers.database import Database
 from capray.addons.real_servers.database_lookup import find_database
@@ -38,6 +40,7 @@ from capray.addons.real_servers.engine import RealEngine
 from capray.addons.real_servers.plan import find_unsupported
 from capray.common.plain_data import Raw
 from capray.errors import TrialFailure, TrialsFailed
+from capray.measures.readings import Kind, Reading, read
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.record import Record
@@ -252,16 +255,24 @@ def _measure_real_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
 def compare_rows(real: FaultRow, simulated: FaultRow, scenario: Scenario) -> list[ComparedMetric]:
     """Compare the lost writes, the write outage and the stale reads of one real trial."""
 
-    def values(row: FaultRow, at: int) -> list[float | None]:
-        # `outcome_of` turns an unknown value into 0, which must not count as agreement.
-        trials = row.trials.values()
-        return [None if t.get(MEASURED_BY[at]) is None else outcome_of(t)[at] for t in trials]
-
     compared = []
     for at, column in enumerate(COMPARED):
         precision = precision_of(column, scenario)
         if column == "gap_write_us":  # The table shows a shorter outage as no harm.
             precision = max(precision, LEAST_OUTAGE_US)
-        [value] = values(real, at)
-        compared.append(compare_metric(column, value, values(simulated, at), precision))
+        [value] = (_read_outcome(trial, at) for trial in real.trials.values())
+        values = [_read_outcome(trial, at) for trial in simulated.trials.values()]
+        metric = compare_metric(column, value.rank, [it.rank for it in values], precision)
+        compared.append(with_readings(metric, value, values))
     return compared
+
+
+def _read_outcome(trial: Mapping[str, Any], at: int) -> Reading:
+    """Return one field of `outcome_of` as a reading, because that function hides every doubt."""
+    reading, value = read(trial, MEASURED_BY[at]), outcome_of(trial)[at]
+    if reading.position is None:
+        return reading
+    low = min(reading.low, value) if reading.kind is Kind.AT_MOST else value
+    high = math.inf if reading.kind is Kind.AT_LEAST else value
+    kind = Kind.EXACT if low == high else reading.kind
+    return reading._replace(kind=kind, position=value, low=low, high=high)
