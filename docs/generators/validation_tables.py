@@ -24,6 +24,7 @@ from generators.stored_real_trials import (
 
 # These are the draws of random schedules, with the oldest first.
 DRAWS = tuple(ROOT / "results/real" / it for it in ("accuracy", "accuracy-2", "accuracy-3"))
+MARKS = {True: "", False: " (missed)", None: " (undecided)"}  # These follow a goal's value.
 
 
 def newest_draws() -> dict[str, Path]:
@@ -56,15 +57,26 @@ def tabulate_errors() -> str:
     return "\n".join([*parts, _paragraph(" ".join(accuracy.remarks(schedules)))])
 
 
-def judge_goals(schedules: list[Row]) -> tuple[int, list[tuple[str, bool]]]:
-    """Return the number of outages, and each goal's value with whether it surely meets that goal."""
+def judge_goals(schedules: list[Row]) -> tuple[int, list[tuple[str, bool | None]]]:
+    """Return the number of outages, and each goal's value with whether it meets that goal.
+
+    The verdict is None if bounds allow both outcomes.
+    """
     own = [*filter(accuracy.OUTAGE.counts, accuracy.predictions(schedules, accuracy.OUTAGE))]
     errors = accuracy.Errors.of([it.error for it in own])
     chance = accuracy.errors_by_chance(own)
     ratios = map(_divide, errors[:2], chance[:2])
     share = accuracy.count_in_range(own, 1 / len(own))
-    cells = [(format_limits(ratio, "{:.2f}"), ratio.most <= 1.15) for ratio in ratios]
-    return len(own), [*cells, (format_limits(share, "{:.1%}"), share.least >= 0.84)]
+    cells = [
+        (format_limits(it, "{:.2f}"), _judge(it.most <= 1.15, it.least <= 1.15)) for it in ratios
+    ]
+    best_share = sum(it.is_in_range is not False for it in own) / len(own)
+    in_range = format_limits(share, "{:.1%}"), _judge(share.least >= 0.84, best_share >= 0.84)
+    return len(own), [*cells, in_range]
+
+
+def _judge(at_worst: bool, at_best: bool) -> bool | None:
+    return at_worst if at_worst == at_best else None
 
 
 def _divide(error: Limits, chance: Limits) -> Limits:
@@ -85,7 +97,7 @@ def tabulate_goals() -> str:
     body: list[tuple[str, ...]] = [("Goal", "", "at most 1.15", "at most 1.15", "at least 84%")]
     for name, schedules in schedules_with_goals().items():
         outages, cells = judge_goals(schedules)
-        body.append((name, str(outages), *(it + " (missed)" * (not met) for it, met in cells)))
+        body.append((name, str(outages), *(it + MARKS[met] for it, met in cells)))
     heads = ("Schedules", "Outages", "Median error / chance", "p90 / chance", "In range")
     return markdown_table(heads, body)
 
@@ -93,7 +105,8 @@ def tabulate_goals() -> str:
 def count_missed_goals() -> str:
     """Return how many values of `tabulate_goals` missed their goal, as in `5 of our 6`."""
     met = [met for each in schedules_with_goals().values() for _, met in judge_goals(each)[1]]
-    return f"{met.count(False)} of our {len(met)}"
+    undecided = f" and may have missed {met.count(None)}" if None in met else ""
+    return f"{met.count(False)}{undecided} of our {len(met)}"
 
 
 def describe_verdict() -> str:

@@ -117,7 +117,7 @@ def test_the_headline_the_plot_and_the_goals_do_not_take_a_bound_for_a_good_pred
     assert "1 of 1 error is only a bound" in headline
     assert "leave out 1 schedule for which a bound" in headline
     assert "a: real at least 30.00, predicted at least 30.00" in accuracy.draw_plot(schedules)
-    assert [is_met for _, is_met in judge_goals(schedules)[1]] == [False] * 3
+    assert [is_met for _, is_met in judge_goals(schedules)[1]] == [None] * 3
 
 
 def test_a_line_without_readings_opens_and_says_that_it_has_none():
@@ -138,10 +138,19 @@ def test_the_stored_headline_matches_an_independent_computation():
     schedules = [it for it in newest_schedules() if not it["is_repeated"]]
     changed = {it["policy"] for it in schedules if it["seal"] != combine_digests(it["digests"])}
     outages = [it["values"]["gap_write_us"] for it in schedules if it["policy"] not in changed]
-    real = np.array([it["real"] for it in outages]) / 1e6
-    errors = abs(np.median([it["simulated"] for it in outages], axis=1) / 1e6 - real)[real >= 2]
-    high = np.percentile(errors, 90, method="inverted_cdf")
-    expected = f"median of {np.median(errors):.2f} s. The p90 error was {high:.1f} s"
+    outages = [it for it in outages if it["real"] >= 2e6]
+    assert {it["real_reading"]["kind"] for it in outages} == {"exact"}
+
+    def predict(outage, end):
+        pairs = zip(outage["simulated"], outage["simulated_readings"])
+        ends = [reading.get(end, value) for value, reading in pairs]
+        return np.median([np.inf if it is None else it for it in ends])
+
+    errors = [
+        max(abs(predict(it, end) - it["real"]) for end in ("least", "most")) for it in outages
+    ]
+    middle, high = np.median(errors) / 1e6, np.percentile(errors, 90, method="inverted_cdf") / 1e6
+    expected = f"median of at most {middle:.2f} s. The p90 error was at most {high:.1f} s"
     assert expected in accuracy.headline(schedules)
 
 
