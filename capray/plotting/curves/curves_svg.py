@@ -172,7 +172,8 @@ def _draw_panels(
     across = -(-wanted // row_count)
     cell = figure.width / across
     highest = 280 if least == LEAST_CELL or row_count == 1 else 150
-    height = curves.plot_height or round(max(110, min(highest, 0.62 * (cell - LEFT - RIGHT))))
+    lowest = max(110, LEAST_PLOT_HEIGHT + LANE * max(len(panel.censored) for panel in panels))
+    height = curves.plot_height or round(max(lowest, min(highest, 0.62 * (cell - LEFT - RIGHT))))
     breaks = {label: mark.position for (name, label), mark in curves.marks.items() if name == NODES}
     for start in range(0, len(panels), across):
         row = panels[start : start + across]

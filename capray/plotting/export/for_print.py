@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
-from capray.common.theme import DARK, LIGHT
+from capray.common.theme import DARK, LIGHT, format_count
 from capray.plotting.captions.display_names import add_display_names, variants_of
 from capray.plotting.curves.axes import DURATION, NODES, value_with_most
 from capray.plotting.curves.correction_notes import note_corrections
@@ -187,16 +187,21 @@ def _build_metric_curves(
     partitioned = [row for row in rows if row["duration_us"]] or rows
     length = value_with_most(partitioned, DURATION, NODES, length)
     figures = {}
-    for name, x, noun, own in (
-        ("lengths", DURATION, "partition duration", [row for row in rows if row[NODES] == nodes]),
-        ("sizes", NODES, "cluster size", [row for row in rows if row[DURATION] == length]),
+    for name, x, title, fixed, value, others in (
+        ("lengths", DURATION, "Metrics by partition duration", NODES, nodes, "cluster sizes"),
+        ("sizes", NODES, "Metrics by cluster size", DURATION, length, "partition durations"),
     ):
+        own = [row for row in rows if row[fixed] == value]
         metrics = [measured_metric(it.column, own) for it in select_measure_columns(own)]
-        if metrics and len({row[x] for row in own}) > 1:
-            figures[name] = build_curves(
-                own, manifest, metrics, f"Metrics by {noun}", x=x, overlay=True
-            )
-    return {name: curves for name, curves in figures.items() if curves.panels}
+        if not metrics or len({row[x] for row in own}) < 2:
+            continue
+        curves = build_curves(own, manifest, metrics, title, x=x, overlay=True)
+        if omitted := len(rows) - len(own):
+            note = f"The sweep also has {format_count(omitted, 'trial')} with other {others}."
+            curves = curves._replace(caption=f"{curves.caption} {note}")
+        if curves.panels:
+            figures[name] = curves
+    return figures
 
 
 def _draw_headline(summary: PartitionSummary, width: int) -> dict[str, str]:

@@ -103,6 +103,12 @@ def test_the_export_has_a_panel_for_each_metric_along_each_varied_axis() -> None
     assert "lengths" not in drawn
 
 
+def test_an_exported_figure_counts_the_trials_that_it_leaves_out() -> None:
+    drawn, _ = build_print_figures(trials() + trials(seconds=(5,), nodes=5), MANIFEST)
+    assert "also has 2 trials with other cluster sizes." in drawn["lengths"]
+    assert "also has 2 trials with other partition durations." in drawn["sizes"]
+
+
 @pytest.mark.extended
 def test_the_columns_that_a_large_report_loads_are_enough_for_every_figure(
     monkeypatch: pytest.MonkeyPatch,
