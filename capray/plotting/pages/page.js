@@ -300,7 +300,6 @@
   if ($('closer')) $('closer').addEventListener('toggle', showTrial);
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));
   when($('trials'), open);
-  if (!waiting.size) next();
   const [visit] = performance.getEntriesByType('navigation');
   if (location.hash && !(visit && visit.type === 'reload')) {
     now($('trials'));
@@ -308,6 +307,7 @@
     unfold(target);
     if (target) target.scrollIntoView();
   }
+  if (!waiting.size) next();  // No observer is left to end the loading.
 })();
 
 // ---- The report of a running sweep reloads itself, but waits up to 30 s while the user interacts.
