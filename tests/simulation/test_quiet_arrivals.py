@@ -56,7 +56,8 @@ def test_kept_messages_cause_no_restart_around_a_partition(seed: int) -> None:
 
 def test_a_message_that_arrives_after_its_receivers_last_event_is_still_handled() -> None:
     write = {"at": "1.3s", "node": 2, "f": "write", "key": "k0", "value": 1}
-    scenario = with_observers("1.31s", workload={"rate": 0, "deadline": "10ms"}, requests=[write])
+    workload = {"rate": 0, "deadline": "10ms"}
+    scenario = with_observers("1.31s", workload=workload, requests=[write], quiet="0s")
     record = simulate(scenario, 1)
     assert sum(version.value == 1 for version in record.versions) == scenario.nodes
     assert run_in_turns(scenario)[0] == record.digest()
