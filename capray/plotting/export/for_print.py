@@ -111,11 +111,8 @@ KEYS = {
     "allowed": "The measured and the highest possible availability by partition duration",
 }
 LEGENDS = {"answered": DURATION_LEGEND, "allowed": BOUND_LEGEND}
-COLUMNS = {  # the result columns in the table of each figure
-    "answered": DOTS,
-    "allowed": CAPTIONS["allowed"].columns,
-    **dict.fromkeys(("lengths", "sizes"), tuple(it.column for it in SUMMARY)),
-}
+# The result columns in the table of each figure. The other figures show all summarized metrics.
+COLUMNS = {"answered": DOTS, "allowed": CAPTIONS["allowed"].columns}
 
 
 def build_print_figures(
@@ -158,7 +155,8 @@ def build_print_figures(
     default_rows = [row for row in normalized if (row["nodes"], row["duration"]) == (nodes, length)]
     named = dict.fromkeys(name for row in default_rows for name in row if MEMBERS.match(name))
     numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
-    numbers |= {name: as_csv(normalized, COLUMNS[name]) for name in drawn}
+    metrics = dict.fromkeys(it.column for it in (*SUMMARY, *select_measure_columns(normalized)))
+    numbers |= {name: as_csv(normalized, COLUMNS.get(name, [*metrics])) for name in drawn}
     curves = curves or note_corrections(build_curves(normalized, manifest, x=x, by=by), shown)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)

@@ -19,9 +19,7 @@ from capray.replica.messages import QuietMessage
 ANNOUNCE_CALL: Final = -1  # Negative kinds mark network calls that are not messages.
 CLOSE_CALL: Final = -2
 CONNECT_CALL: Final = -3
-QUIET_CALL: Final = (
-    -4
-)  # The body lists the sequence numbers of messages that will cause no reaction.
+QUIET_CALL: Final = -4  # Its body has the sequence numbers of messages that cause no reaction.
 EXITED: Final = "exited"  # A process announces this role when it terminates itself.
 REMOVED: Final = "removed"
 MILESTONE: Final = "milestone of fault "  # The fault's index and the milestone follow.

@@ -220,8 +220,8 @@ def answer_from(
     """Build a study's result for one metric (an `Answer`) from one value per trial.
 
     A value of None means that the trial measured nothing. Such trials are not part of the mean, and
-    the answer's field `left_out` counts them. A value can also be a reading from `read_trial`, and
-    every output then shows a bound as a bound.
+    the answer's field `left_out` counts them. The built-in studies pass readings instead of numbers,
+    with which every output shows a bound as a bound.
 
     Args:
         measure: The name of the metric.

@@ -96,7 +96,7 @@ def test_metrics_that_do_not_fit_into_the_page_are_named(monkeypatch: pytest.Mon
 def test_the_export_has_a_panel_for_each_metric_along_each_varied_axis() -> None:
     drawn, tables = build_print_figures(trials(), MANIFEST)
     assert all(title in drawn["lengths"] for title in ("Availability", "RPO", "retries"))
-    assert "lengths" in tables
+    assert "<my>_retries,7.5," in tables["lengths"]
     assert "sizes" not in drawn
     drawn, _ = build_print_figures(trials(seconds=(5,)) + trials(seconds=(5,), nodes=5), MANIFEST)
     assert "Metrics by cluster size" in drawn["sizes"]
