@@ -132,6 +132,19 @@ def test_each_actor_is_its_own_fork_of_a_server_with_one_thread(fleet: Any) -> N
     assert server.num_threads() == 1
 
 
+@pytest.mark.skipif(not may_fork(), reason="only Linux lists the signals that a process catches")
+def test_sigterm_ends_a_node_actor_without_rays_slow_exit(fleet: Any) -> None:
+    list(fleet.run([(0, short("abd", link="wan-3dc"), 0)]))
+
+    def catches_sigterm(pid: int) -> bool:
+        with open(f"/proc/{pid}/status") as status:
+            caught = next(line.split()[1] for line in status if line.startswith("SigCgt:"))
+        return bool(int(caught, 16) >> (signal.SIGTERM - 1) & 1)
+
+    assert catches_sigterm(ray.get(fleet.network.process_id.remote()))
+    assert not any(map(catches_sigterm, ray.get(fleet.network.node_actor_process_ids.remote())))
+
+
 @pytest.mark.skipif(not may_fork(), reason="only Linux ends Ray's processes with the driver")
 def test_a_signal_to_the_drivers_process_group_does_not_reach_the_raylet() -> None:
     [raylet] = ray._private.worker.global_worker.node.all_processes["raylet"]
