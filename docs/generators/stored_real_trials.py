@@ -4,10 +4,10 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.addons.real_servers.agreement import NEVER
 from capray.addons.real_servers.comparison import ComparedMetric, compare_with_simulation
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
+from capray.measures.readings import word
 from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.curves.axes import point_of
 from capray.plotting.curves.caption import name_real_servers
@@ -128,9 +128,7 @@ def _format_values(metric: ComparedMetric) -> tuple[str, str]:
     """Return the real value and the simulated range."""
 
     def format_value(value: float) -> str:
-        if value == NEVER:
-            return "never"
         return f"{value / 1e6:.1f} s" if metric.column.endswith("_us") else percent(value)
 
-    real, *ends = map(format_value, (metric.real, metric.lowest, metric.highest))
+    real, *ends = (word(reading, format_value) for reading in metric.readings)
     return real, " to ".join(dict.fromkeys(ends))
