@@ -1,7 +1,7 @@
 """The command `capray experiment`, which runs a built-in study, a script or a user's own study.
 
 A script runs as it does under `python`. A file that only defines `STUDY` is imported, and
-`support/script_runner.py` then runs its study.
+`support/scripts/script_runner.py` then runs its study.
 """
 
 from __future__ import annotations
