@@ -118,9 +118,8 @@ def describe_curves(
             *fixed,
             *first_scenario,
             *_describe_differences(differences, is_brief),
-            *(
-                () if is_brief else _describe_logs(rows)
-            ),  # A report says this with its first figure.
+            # A report describes the logs with its first figure.
+            *(() if is_brief else _describe_logs(rows)),
             _describe_faults(rows),
         )
         seeds = _describe_seeds(seed_counts, has_medians, opening)
