@@ -17,6 +17,7 @@ from pathlib import Path
 
 import msgspec
 
+from capray.common.atomic_write import replace_file
 from capray.policies import POLICIES
 from capray.scenario.scenario import Scenario
 from capray.simulation.windowed import HostedNode
@@ -35,9 +36,7 @@ def request_warm_up(folder: Path, scenarios: Iterable[Scenario]) -> None:
     ]
     # The nodes can do without, for example if a setting has a type of the user's.
     with suppress(OSError, TypeError):
-        draft = folder / f"{FILE_NAME}.draft"
-        draft.write_bytes(msgspec.json.Encoder().encode_lines(plain))
-        draft.replace(folder / FILE_NAME)
+        replace_file(folder / FILE_NAME, msgspec.json.Encoder().encode_lines(plain))
 
 
 def warm_up_if_requested(folder: Path) -> None:
