@@ -33,11 +33,14 @@ class Affects(Flag):
         LOSSES: Lost writes. Such a key is unsafe, and leaves every other condition unconfirmed too.
         OUTAGES: Availability, outages and locks.
         STALENESS: Stale reads and convergence.
+        OUTAGES_AND_STALENESS: Both of those. A replica that returns late or never has this effect,
+            because its data is stale and requests that need it fail or wait.
     """
 
     LOSSES = auto()
     OUTAGES = auto()
     STALENESS = auto()
+    OUTAGES_AND_STALENESS = OUTAGES | STALENESS
 
 
 class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True, dict=True):

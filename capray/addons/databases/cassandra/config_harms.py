@@ -72,7 +72,7 @@ HARMS = {
     ),
     "failure_detector": Harm(
         "replaces the simulated failure detector",
-        Affects.OUTAGES | Affects.STALENESS,
+        Affects.OUTAGES_AND_STALENESS,
         safe=_is_class("FailureDetector"),
         when=_has_peers,
     ),

@@ -12,17 +12,16 @@ def _has_controllers(draft: Draft) -> bool:
     return draft.nodes > 1 and not draft.value(CONNECT)
 
 
-_SLOW_RETURN = Affects.OUTAGES | Affects.STALENESS
 HARMS = {
     "initial.broker.registration.timeout.ms": Harm(
         "makes a restarted broker exit sooner if it cannot reach the controllers",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=within(low=60_000),
         when=_has_controllers,
     ),
     "server.max.startup.time.ms": Harm(
         "makes a restarted server exit if it cannot reach the controllers within that time",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=(str(2**63 - 1),),
         when=_has_controllers,
     ),
@@ -34,12 +33,12 @@ HARMS = {
     ),
     "socket.connection.setup.timeout.ms": Harm(
         "makes an attempt to reach an unreachable server last longer than the simulated 10 s",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=within(high=10_000),
     ),
     "socket.connection.setup.timeout.max.ms": Harm(
         "lets repeated attempts to reach an unreachable server last longer than the simulated 30 s",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=within(high=30_000),
     ),
 }

@@ -25,7 +25,6 @@ def _is_small_fraction(value: str) -> bool:
     return bool(re.fullmatch(r"0?\.[0-9]{1,20}", value)) and float(value) <= 0.15
 
 
-_SLOW_RETURN = Affects.OUTAGES | Affects.STALENESS
 # The server parameters that prolong a secondary's wait for its sync source, with their defaults.
 _SOURCE_TIMEOUTS = {
     "oplogInitialFindMaxSeconds": 60,
@@ -52,12 +51,14 @@ HARMS = {
     ),
     "maintenanceMode": Harm(
         "keeps a restarted server out of its replica set",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=("replicaSet",),
         when=_is_replica_set,
     ),
     "recoverFromOplogAsStandalone": Harm(
-        "starts the server outside of its replica set", _SLOW_RETURN, safe=("false",)
+        "starts the server outside of its replica set",
+        Affects.OUTAGES_AND_STALENESS,
+        safe=("false",),
     ),
     "enableElectionHandoff": Harm(
         "makes the secondaries wait for the election timeout after a primary has stepped down",
@@ -85,13 +86,13 @@ HARMS = {
     ),
     "unsupportedSyncSource": Harm(
         "ties a secondary to one sync source, even if that source is down",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         when=_is_replica_set,
     ),
     **{
         key: Harm(
             "makes a secondary wait longer for a sync source that is unreachable or behind",
-            _SLOW_RETURN,
+            Affects.OUTAGES_AND_STALENESS,
             safe=within(high=default),
             when=_is_replica_set,
         )

@@ -18,7 +18,6 @@ from capray.policies.mysql.server import REDO_SYNC_US
 from capray.policies.mysql.settings import MySqlSettings
 from capray.replica import SECOND
 
-_NOT_SERVING = Affects.OUTAGES | Affects.STALENESS
 _SYSTEM_TABLE = re.compile(r"(?i)(?:mysql|sys|information\\?_schema|performance\\?_schema)\.[^,]*")
 _READ_ONLY = ("read_only", "super_read_only")
 
@@ -144,19 +143,23 @@ HARMS: dict[str, Harm] = {
         ("transaction_read_only", "tx_read_only"),
         Harm("makes a restarted server reject writes", Affects.OUTAGES, ("off",)),
     ),
-    "innodb_read_only": Harm("makes a restarted server reject all changes", _NOT_SERVING, ("off",)),
+    "innodb_read_only": Harm(
+        "makes a restarted server reject all changes", Affects.OUTAGES_AND_STALENESS, ("off",)
+    ),
     "innodb_force_recovery": Harm(
-        "makes a restarted server reject all changes", _NOT_SERVING, ("0",)
+        "makes a restarted server reject all changes", Affects.OUTAGES_AND_STALENESS, ("0",)
     ),
     "offline_mode": Harm(
         "makes a restarted server refuse ordinary clients", Affects.OUTAGES, ("off",)
     ),
     "skip_networking": Harm(
-        "closes a restarted server's port to clients and replicas", _NOT_SERVING, ("off",)
+        "closes a restarted server's port to clients and replicas",
+        Affects.OUTAGES_AND_STALENESS,
+        ("off",),
     ),
     "skip_grant_tables": Harm(
         "closes a restarted server's port to clients and replicas",
-        _NOT_SERVING,
+        Affects.OUTAGES_AND_STALENESS,
         ("off",),
         lambda draft: not draft.is_older_than(8),
     ),
@@ -239,17 +242,17 @@ HARMS: dict[str, Harm] = {
 _OF_GROUP = {
     "group_replication": Harm(
         "disables its plugin, so that a restarted member does not rejoin the group",
-        _NOT_SERVING,
+        Affects.OUTAGES_AND_STALENESS,
         is_not_off,
         is_plain_word=True,
     ),
     "group_replication_start_on_boot": Harm(
         "keeps a restarted member out of the group until an operator starts it",
-        _NOT_SERVING,
+        Affects.OUTAGES_AND_STALENESS,
         ("on",),
     ),
     "group_replication_force_members": Harm(
-        "keeps a restarted member from starting Group Replication", _NOT_SERVING
+        "keeps a restarted member from starting Group Replication", Affects.OUTAGES_AND_STALENESS
     ),
     "group_replication_clone_threshold": Harm(
         "makes a returning member clone a donor and restart",
@@ -263,7 +266,7 @@ _OF_GROUP = {
     ),
     "group_replication_recovery_retry_count": Harm(
         "makes a returning member give up before the default of 10 attempts to reach a donor",
-        _NOT_SERVING,
+        Affects.OUTAGES_AND_STALENESS,
         within(low=10),
     ),
 }

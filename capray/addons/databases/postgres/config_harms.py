@@ -17,8 +17,6 @@ from capray.policies.postgres.commit_path import WAL_WRITER_DELAY_US
 from capray.policies.postgres.repmgr import NOTIFICATION_US
 from capray.replica import SECOND
 
-# A standby that does not stream is stale, and synchronous commits wait for it.
-NOT_STREAMING = Affects.OUTAGES | Affects.STALENESS
 _SYNCHRONOUS = (
     "synchronous",
     "synchronous_standby_names",
@@ -113,7 +111,7 @@ SERVER_HARMS = {
     **UNREPLICATED_HARMS,
     "max_slot_wal_keep_size": Harm(
         "can remove the WAL that an absent standby needs to stream again",
-        NOT_STREAMING,
+        Affects.OUTAGES_AND_STALENESS,
         ("-1",),
         has_standbys,
     ),
@@ -191,7 +189,7 @@ HARMS = {
     ),
     "degraded_monitoring_timeout": Harm(
         "makes repmgrd exit during a long fault, after which its server takes part in no failover",
-        NOT_STREAMING,
+        Affects.OUTAGES_AND_STALENESS,
         ("-1", "0"),
         _repmgrd_stays_down,
     ),

@@ -70,13 +70,13 @@ HARMS = {
     ),
     "aof-load-truncated": Harm(
         "keeps a server from starting after a power failure has truncated its AOF",
-        Affects.OUTAGES | Affects.STALENESS,
+        Affects.OUTAGES_AND_STALENESS,
         safe=("yes",),
         when=lambda draft: draft.setting("appendonly", "no") != "no",
     ),
     "repl-backlog-ttl": Harm(
         "frees the backlog after that time without replicas, which then need a full synchronization",
-        Affects.OUTAGES | Affects.STALENESS,
+        Affects.OUTAGES_AND_STALENESS,
         safe=within(low=LONG_ABSENCE_S, also=("0",)),
         when=lambda draft: draft.nodes > 1,
     ),

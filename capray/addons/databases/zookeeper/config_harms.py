@@ -21,17 +21,16 @@ def _waits_for_closing_sockets(draft: Draft) -> bool:
     return _is_ensemble(draft) and not all(parse_boolean(draft.value(key)) for key in keys)
 
 
-_SLOW_RETURN = Affects.OUTAGES | Affects.STALENESS
 HARMS = {
     "observer.reconnectDelayMs": Harm(
         "makes an observer wait for up to that time before it rejoins",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=("0",),
         when=_has_observers,
     ),
     "observer.election.DelayMs": Harm(
         "makes an observer wait longer than the simulated 200 ms before it looks for the leader",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=within(high=200),
         when=_has_observers,
     ),
@@ -43,7 +42,7 @@ HARMS = {
     ),
     "electionAlg": Harm(
         "selects an older election algorithm than the simulated one",
-        _SLOW_RETURN,
+        Affects.OUTAGES_AND_STALENESS,
         safe=("3",),
         when=_is_ensemble,
     ),
