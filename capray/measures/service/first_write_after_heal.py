@@ -18,7 +18,14 @@ from capray.measures.inputs.trial_data import TrialData
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition("first_write", "H", worse="higher", how="us", line="first write after healing"),
+    Definition(
+        "first_write",
+        "H",
+        worse="higher",
+        how="us",
+        line="first write after healing",
+        starts_at_heal=True,
+    ),
     since="2026-12-20",
 )
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row
-from capray.plotting.points.times_after_heal import are_sparse, runs_from_heal
+from capray.plotting.points.times_after_heal import are_sparse, name_times, runs_from_heal
 
 
 def warn_of_reversal(changed: Iterable[str], rows: Iterable[Row]) -> str:
@@ -23,5 +23,4 @@ def warn_of_reversal(changed: Iterable[str], rows: Iterable[Row]) -> str:
     durations_s = {row["duration_us"] / 1e6 for row in rows if row.get("duration_us")}
     if not columns or not (len(durations_s) == 1 or are_sparse(durations_s)):
         return ""
-    noun = "the time to converge" if columns == {"convergence_us"} else "a time after the heal"
-    return f"At other partition durations, the effect on {noun} can be the opposite."
+    return f"At other partition durations, the effect on {name_times(columns)} can be the opposite."

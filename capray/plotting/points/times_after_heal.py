@@ -14,7 +14,6 @@ from itertools import pairwise
 from capray.common.plain_data import Row
 from capray.measures.measure import definition_of
 
-MEASURES = frozenset({"convergence", "first_write", "recovery_first", "recovery_last"})
 # Durations are dense if no gap exceeds this fraction of the longest one, or else `SHORT_GAP_S`.
 LARGEST_GAP = 0.05
 SHORT_GAP_S = 2
@@ -27,7 +26,7 @@ CAN_JUMP = (
 def runs_from_heal(column: str) -> bool:
     """Return whether a result column holds a time that begins when the partition heals."""
     definition = definition_of(column)
-    return bool(definition and definition.measure in MEASURES and column.endswith("_us"))
+    return bool(definition and definition.starts_at_heal and column.endswith("_us"))
 
 
 def are_sparse(durations_s: Iterable[float]) -> bool:
@@ -43,6 +42,11 @@ def are_sparse(durations_s: Iterable[float]) -> bool:
     return any(gap > max(SHORT_GAP_S, LARGEST_GAP * ordered[-1]) for gap in gaps)
 
 
+def name_times(columns: set[str]) -> str:
+    """Return a noun that covers these columns, all of which hold a time after the heal."""
+    return "the time to converge" if columns == {"convergence_us"} else "a time after the heal"
+
+
 def warn_of_jumps(columns: Iterable[str]) -> str:
     """Return a warning that a recovery time can jump between the partition durations of a sweep.
 
@@ -50,10 +54,8 @@ def warn_of_jumps(columns: Iterable[str]) -> str:
     checked that they start at the heal and that the durations are far apart. Return "" if `columns`
     is empty.
     """
-    others = {column != "convergence_us" for column in columns}
-    if not others:
-        return ""
-    return f"{'A time after the heal' if any(others) else 'The time to converge'} {CAN_JUMP}"
+    distinct = set(columns)
+    return f"{name_times(distinct).capitalize()} {CAN_JUMP}" if distinct else ""
 
 
 def warn_of_jumps_in_table(points: Iterable[Sequence[Row]]) -> str:
