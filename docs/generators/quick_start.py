@@ -87,6 +87,10 @@ def describe_examples() -> str:
     # The index of the results quotes the same trials, so the two pages give the same number.
     full = Results(TRADEOFF).frame().filter(nodes=3, duration="60s", label=ap["label"][0])
     keys = Results(TRADEOFF).manifest()["spec"]["base"]["workload"]["keys"]
+    simulated, measured = format_mean(full, stale), format_mean(real, stale)
+    on_real_servers = (
+        ", as on real servers" if measured == simulated else f" (real servers had {measured})"
+    )
     items = (
         (
             "**CA:** MySQL stays consistent, but serves only its primary's side, where writes stall "
@@ -97,9 +101,9 @@ def describe_examples() -> str:
             "briefly serves reads, which can be stale, mainly if the leader is on the other side."
         ),
         (
-            f"**AP:** Cassandra ONE serves both sides, but {format_mean(full, stale)} of its reads are "
-            f"stale in a 60&nbsp;s partition with {keys} keys ({format_mean(real, stale)} on real "
-            "servers). Hints repair the replicas afterwards."
+            f"**AP:** Cassandra ONE serves both sides, but {simulated} of its reads are stale in a "
+            f"60&nbsp;s partition with {keys} keys{on_real_servers}. Hints repair the replicas "
+            "afterwards."
         ),
     )
     return "".join(fill(f"- {item}", 100, subsequent_indent="  ") + "\n" for item in items)
