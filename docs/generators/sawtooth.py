@@ -100,9 +100,9 @@ def _describe_agreement(metrics: list[ComparedMetric]) -> str:
     text = f"Of {len(metrics)} trials on real servers, {agreeing} agree with the simulated range"
     if outside and all(it.exact is not None for metric in outside for it in metric.readings):
         distance_us = max(max(it.lowest - it.real, it.real - it.highest) for it in outside)
-        text += f", and {len(outside)} missed it by up to {distance_us / 1e6:.1f} s"
+        text += f", and {len(outside)} miss it by up to {distance_us / 1e6:.1f} s"
     elif outside:
-        text += f", and {len(outside)} missed it"
+        text += f", and {len(outside)} miss it"
     undecided = len(metrics) - agreeing - len(outside)
     return f"{text}. The comparison is undecided for {undecided}." if undecided else f"{text}."
 
