@@ -22,9 +22,9 @@ def contradicting_column(metrics: Metrics, column: str, is_story: bool = False) 
     """Return another column that reports anomalies although `column` is 0, or "" if none does.
 
     For example, `stale_reads` counts only what the history proves, and the database's write order
-    may reveal more. In a story, writes that last-write-wins discarded also contradict `lost_writes
-    = 0`. They do not under a random workload, because such a database discards concurrent writes by
-    design.
+    may reveal more. In a story, writes that last-write-wins discarded also contradict
+    `lost_writes = 0`. They do not under a random workload, because such a database discards
+    concurrent writes by design.
 
     >>> contradicting_column({"stale_reads": 0, "stale_reads_ordered": 3}, "stale_reads")
     'stale_reads_ordered'

@@ -47,7 +47,7 @@ UPPER_BOUND_NOTE = (
 )
 WRITE_OUTAGE = "gap_write_us"
 NODE_OUTAGE = "gap_write_node_us"  # This is the write outage of the slowest node.
-NODE_GAP = "outage_upper_bound_node_us"  # This is the longest gap between one node's writes.
+NODE_GAP = "outage_upper_bound_node_us"  # The longest gap between one node's successful writes.
 NO_VERSIONS = "the trial does not record which writes the replicas hold"
 HIDDEN_LOSSES = "on these servers, a lost write goes unnoticed if its key is written again"
 
@@ -255,8 +255,8 @@ def read(row: Metrics, column: str, *, needs_evidence: bool = True) -> Reading:
 def _read_write_outage(row: Metrics, column: str) -> Reading:
     """Return the reading of `column`, which is the serving side's or the slowest node's outage.
 
-    The slowest node can affect the reading of the side. Suppose that the side could not write for 5
-    s, and one node for 20 s. The side's value is then still exactly 5 s, but the reading's upper
+    The slowest node can affect the reading of the side. Suppose that the side could not write for
+    5 s, and one node for 20 s. The side's value is then still exactly 5 s, but the reading's upper
     limit `high` rises to 20 s. A condition such as "at most 10 s" is therefore unconfirmed.
     """
     side = _read_column(row, WRITE_OUTAGE)

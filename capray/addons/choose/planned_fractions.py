@@ -31,7 +31,8 @@ def measure_planned_fractions(scenario: Scenario, record: Record) -> Row:
         if op.final or intended_start_us(op) < scenario.load_us:
             history.append(op)
         elif kind_of(op) == "write" and op.f != "txn":
-            # A waiting read may return this write, so it stays. No fraction counts a final request.
+            # An earlier read that was still waiting may return this write, so the write stays in
+            # the history. It is marked as final, because no fraction counts final requests.
             history.append(replace(op, final=True))
     row = measure(replace(record, history=history))
     return {PLANNED_FRACTIONS: {name: row[name] for name in filter(is_request_fraction, row)}}

@@ -38,8 +38,10 @@ Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 
 def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
-    """Return a trial's metrics, plus `copies` (the replicas per key), any `money_wrong`, its kinds
-    of anomaly, its planned fractions, and the lost writes of each fault if there are several faults.
+    """Return a trial's metrics, with the further columns that `capray choose` needs.
+
+    These are `copies` (the replicas per key), any `money_wrong`, the kinds of anomaly, the column
+    of `measure_planned_fractions`, and the lost writes of each fault if there are several faults.
     """
     row = {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
     if len(record.faults) > 1 and row.get("lost_writes"):

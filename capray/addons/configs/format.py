@@ -114,8 +114,8 @@ class ConfigFormat:
         is_yaml: Whether the database's own file is in YAML.
         not_modelled: The keys that affect behaviour under faults but have no setting. Each key has
             a `Harm` that states its effect, its safe values and the conditions that it affects.
-            A short form is the value that the policy behaves like, or None if every value is worth
-            reporting. A key that is None also stands for the keys below it.
+            Instead of a `Harm`, a key can have the value that the policy behaves like, or None if
+            every value is worth reporting. A key that is None also stands for the keys below it.
         harmless: The keys that cannot change whether writes are lost, separated by spaces. Any
             other key that is not modelled counts as unsafe, unless its `Harm` says otherwise.
         known_keys: Keys without an effect under faults, separated by spaces. An ignored key is

@@ -247,10 +247,12 @@ def _tally_running(
 def _requests(
     record: Record, seen: TrialData, wrong: Mapping[int, WrongAnswer]
 ) -> list[RequestOutcome]:
-    """Return the outcomes of a trial's requests, except final reads, the lock operations of remote
-    clients and the requests that were scheduled while the cluster was booting.
+    """Return the outcomes of a trial's requests.
 
-    A request of the boot is kept if it shows an anomaly, because the metrics count that too.
+    Final reads and the lock operations of remote clients are left out. So are the requests that
+    were scheduled while the cluster was booting, unless they show an anomaly, which the metrics
+    count too.
+
     A request that reached no node is attributed to the last node that its client used, or else to
     node 0.
     """

@@ -169,8 +169,7 @@ class Partition:
         return others
 
     def _is_missing(self, i: int, left: Counter[Hashable]) -> bool:
-        """Return whether the record of the acknowledged append at position `i` of the history is
-        lost.
+        """Return whether the acknowledged append at position `i` of the history was lost.
 
         A record is lost if the log lacks it although a poll should have returned it. `left` counts,
         by value, the log's records that are not yet matched with an append. If this append's value

@@ -216,9 +216,9 @@ def _suggest_failed_updates(ops: Ops, model: Model, helps: Helps) -> Iterator[st
 def _suggest_retry(ops: Ops, process: int, helps: Helps) -> Iterator[str]:
     """Yield a suggestion if the history becomes valid when one update is applied twice.
 
-    A client's unrecorded retry has that effect, so only the slowest updates are tried. `process` is
-    an unused process number for the second attempt. `helps` tests whether a correction makes the
-    history valid.
+    A client's unrecorded retry has that effect. A retry takes time, so only the slowest updates are
+    tried. `process` is an unused process number for the second attempt. `helps` tests whether a
+    correction makes the history valid.
     """
     updates = [op for op in ops if op.type == "ok" and op.f in _ADDING]
     for op in sorted(updates, key=lambda op: op.invoke - (op.complete or 0))[:_MOST_FAILED]:

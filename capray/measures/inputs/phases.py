@@ -322,8 +322,9 @@ class FaultTimeline:
         """Group (time segment, node) pairs by the phase and the partition side that they belong to.
 
         `found` lists the pairs, and gives each time segment as an index into `self.cells`. The
-        result maps each (phase, side) to indices into `found`. For example, `("during",
-        "minority"): [2]` means that `found[2]` is a node on the minority side during a fault.
+        result maps each (phase, side) to indices into `found`. For example,
+        `("during", "minority"): [2]` means that `found[2]` is a node on the minority side during a
+        fault.
         """
         fitting: dict[tuple[str, str], list[int]] = {pair: [] for pair in self.narrowings()}
         for number, (cell, node) in enumerate(found):

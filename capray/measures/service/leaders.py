@@ -122,8 +122,8 @@ def leaderless_spans(record: Record) -> Iterator[Span]:
 def _voters_over_time(record: Record) -> dict[int, set[int]]:
     """Return which nodes were voters when, as a mapping from a start time to a set of nodes.
 
-    There is an entry for time 0 and one for each membership change. For example, `{0: {0, 1, 2},
-    5_000_000: {0, 1, 2, 3}}` means that node 3 became a voter after 5 s.
+    There is an entry for time 0 and one for each membership change. For example,
+    `{0: {0, 1, 2}, 5_000_000: {0, 1, 2, 3}}` means that node 3 became a voter after 5 s.
     """
     changes = dict(voter_sets(record)) if record.members else {}
     voters = {at: set(nodes) for at, nodes in changes.items() if nodes}

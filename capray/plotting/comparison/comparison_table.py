@@ -1,14 +1,13 @@
 """Choose the rows of the table in which `capray compare` shows two results side by side.
 
-The main metrics are those in `MAIN_METRICS`, unless the user names others. If a main metric differs
-for a configuration, it is listed at all of that configuration's points. Any other metric gets a row
-for its largest regression, and one for its largest improvement.
+The main metrics (`MAIN_METRICS`) are each side's availability, the write outage, stale reads, lost
+writes, overwritten writes, linearizability and the time to converge, in this order. `--measure`
+replaces them.
+
+If a main metric differs for a configuration, it is listed at all of that configuration's points.
+Any other metric gets a row for its largest regression, and one for its largest improvement.
 
 A `Line` is the statistical test of one metric at one point.
-
-By default, the table lists each side's availability, the write outage, stale reads, lost writes,
-overwritten writes, linearizability and the time to converge, in this order. `--measure` replaces
-these main metrics.
 """
 
 from __future__ import annotations

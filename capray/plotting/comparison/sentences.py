@@ -323,8 +323,8 @@ def describe_changed_specs(differences: Sequence[str]) -> str:
 def describe_corrected_metrics(table: Sequence[Line]) -> list[str]:
     """Return a list with one sentence that names the changes that a fix in capray may explain.
 
-    A metric may differ between the two results only because different versions of capray produced
-    them. The list is empty if there is no such change.
+    If different versions of capray produced the two results, a fix between those versions can be
+    the only cause of a change. The list is empty if there is no such change.
     """
     changed = (line for line in table if is_decided(line) or line["undecided"])
     names = dict.fromkeys(name_metric(it["measure"]) for it in changed if it["corrected"])

@@ -19,9 +19,10 @@ from capray.plotting.points.plot_series import measure_value
 def describe_absent_anomaly(rows: Sequence[Row], column: str) -> str:
     """Return the caption's sentence for a metric of lost writes or stale reads that is all zeros.
 
-    `column` names the metric. The sentence is normally one like `No plotted trial had a stale
-    read.` If some trials had the anomaly although the metric does not show it, the sentence counts
-    those trials instead. Failing that, it counts any trials whose check was incomplete.
+    `column` names the metric. The sentence is normally one like
+    `No plotted trial had a stale read.` If some trials had the anomaly although the metric does not
+    show it, the sentence counts those trials instead. Failing that, it counts any trials whose
+    check was incomplete.
     """
     is_loss = anomaly_kind_of(column) is Anomaly.LOST_WRITES
     kind = Anomaly.LOST_WRITES if is_loss else Anomaly.STALE_READS

@@ -373,8 +373,8 @@ def _parts_evenly(half: int, deep: int, sides: tuple[int, ...]) -> bool:
     """Return whether a grid of dots can be divided among the sides without splitting a column.
 
     The grid has `half / 2` columns and `deep` rows. Each side gets dots in proportion to its node
-    count in `sides`. For example, 10 columns divide evenly between 2 and 3 nodes, but not between 1
-    and 2.
+    count in `sides`. For example, 10 columns divide evenly for a 2:3 split, but not for a 1:2
+    split.
     """
     return all(half * deep // 2 * machines % (sum(sides) * deep) == 0 for machines in sides)
 

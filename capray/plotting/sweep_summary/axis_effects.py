@@ -435,8 +435,8 @@ def _cell_at(table: PointTable, difference: _Difference, tick: Tick) -> PointCel
 def _name_sections(chosen: Sequence[_Difference], names: Mapping[str, str]) -> dict[str, str]:
     """Map each configuration's label to its heading in the table.
 
-    If the table has confirmed differences, the heading of a configuration without any ends in "(not
-    significant)" or "(untested)".
+    If the table has confirmed differences, the heading of a configuration without any ends in
+    "(not significant)" or "(untested)".
     """
     with_confirmed = {it.series.configuration for it in chosen if it.is_confirmed}
     headings = {}

@@ -67,8 +67,9 @@ LEAVE_US = 30_000_000  # the attempt to leave a group whose majority is unreacha
 # messages that it missed before it learns of its expulsion, and recovers from joining until ONLINE.
 CATCH_UP_US = (2_000_000, 3_000_000, 12_000_000)
 RECOVERY_US = (2_000_000, 11_000_000, 35_000_000)
-# A restarted member that the group has added waits for XCom's snapshot, and then recovers. This is the
-# wait after a clean stop. After a crash, the wait follows from outgoing_connections.py.
+# A restarted member that the group has added waits for XCom's snapshot, and then recovers.
+# `BOOT_US` is that wait after a clean stop. After a crash, the wait follows from
+# outgoing_connections.py.
 BOOT_US = (300_000, 1_900_000, 3_100_000)
 RECOVERY_AFTER_RESTART_US = (400_000, 900_000, 1_200_000)
 

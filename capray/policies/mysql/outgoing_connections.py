@@ -1,4 +1,4 @@
-"""When a member's connection to a crashed peer works again, so that the peer can get a snapshot.
+"""Compute when a member's connection to a crashed peer works again, and can carry a snapshot.
 
 Each member sends to a peer only on a connection that it has opened itself. That connection closes at
 once if the peer's process crashes. After a host crash, it stays open until a retransmission reaches

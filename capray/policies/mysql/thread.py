@@ -72,7 +72,8 @@ class XcomThread:
         for peer in [peer for peer, sent_at in self.sent_at.items() if now - sent_at >= IDLE_US]:
             is_full = self.buffered.get(peer, 0) >= SEND_BUFFER_BYTES
             if not is_full and now - self.sent_at[peer] < IDLE_US + CHECK_US:
-                continue  # The last message went out at the expulsion, after the check that noted it.
+                # The last send was at the peer's expulsion, up to `CHECK_US` after `sent_at`.
+                continue
             del self.sent_at[peer]
             self.outgoing.note_closed(peer, has_message=is_full)
             if is_full:

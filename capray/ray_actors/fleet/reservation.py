@@ -64,10 +64,10 @@ def plan_reservation(
 ) -> Reservation | None:
     """Return the CPUs and memory to reserve for one fleet, or None if it does not fit.
 
-    With the placement `pack`, the fleet has one bundle of up to `most_cpus` CPUs. With `spread`, it
-    has a bundle of one CPU for each machine, or the nearest number of bundles that fits. If
-    `machines` is empty, the preferred reservation is returned, so that an autoscaler can provide
-    it.
+    With the placement `pack`, the fleet has one bundle of up to `most_cpus` CPUs. With `spread`,
+    each bundle has one CPU. The number of bundles is then that of the machines but at least
+    `most_cpus`, or else the nearest number that fits. If `machines` is empty, the preferred
+    reservation is returned, so that an autoscaler can provide it.
     """
     actors = node_actors + 1
     actor_bytes = bytes_per_actor()

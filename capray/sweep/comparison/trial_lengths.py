@@ -26,13 +26,14 @@ REQUEST_FRACTIONS = {
 }
 FAILED_REQUESTS = "failed_requests_total"  # No row stores this column (see `with_failed_requests`).
 TOTALS = (FAILED_REQUESTS, "stale_reads", "stale_reads_ordered")
-# What replaces a default fraction, besides the metrics that are compared anyway.
+# For a default fraction, the further metric to compare if the trials differ in length.
 STAND_INS = {
     "availability": FAILED_REQUESTS,
     "availability_worst_node": "availability_worst_node_during",
     "stale_share": "stale_share_during",
 }
-# Lengths that differ this much move a fraction of up to 50% by the tolerated percentage point.
+# Lengths within 2% count as equal. Such a difference moves a fraction of up to 50% by at most one
+# percentage point, which a comparison tolerates.
 LENGTH_TOLERANCE = 0.02
 _FIXED_PHASE = re.compile(r"_(before|during)(_|$)")
 
@@ -41,9 +42,10 @@ class TrialLength(NamedTuple):
     """How long a trial ran.
 
     Attributes:
-        whole: The whole trial by its workload's time, by its observed time and by its number of
-            requests. An older row lacks the first of these, which are then None.
-        after: The same for the time after the last fault.
+        whole: Three measures of the whole trial: the workload's duration, the partition's duration
+            plus the time observed after the heal, and the number of requests. A measure is None if
+            the row lacks its columns, as older rows do.
+        after: The corresponding three measures of the time after the last fault.
         is_settled: Whether the cluster had settled when the trial ended.
     """
 
@@ -55,8 +57,8 @@ class TrialLength(NamedTuple):
 class PointLengths(NamedTuple):
     """The lengths of the compared trials at one point of two results.
 
-    Trials with different requests differ in their number by chance, so only `are_paired` trials
-    can be measured by that number.
+    The number of requests serves as a measure of length only if the trials are paired by seed
+    (`are_paired`). Otherwise that number differs by chance.
     """
 
     first: Sequence[TrialLength]

@@ -150,7 +150,8 @@ def partition_fields(values: AxisValues, policy: str) -> dict[str, Any]:
 def require_partition_for_axes(over: Iterable[str], policy: str) -> None:
     """Raise InputError if an axis in `over`, such as `period`, varies the sweep's partition.
 
-    Call this only for a grid whose durations are all 0, and which so has no partition to vary.
+    Call this only for a grid whose durations are all 0, and which therefore has no partition to
+    vary.
     """
     for name in over:
         if _varies_part(name, policy, PARTITION):

@@ -1,7 +1,7 @@
 """Select whole rows of a study's table with the option `--policy`.
 
-In some studies, each configuration fills one cell of a table. Its label then has the form `ROW |
-COLUMN`, so the label tells which row the configuration belongs to.
+In some studies, each configuration fills one cell of a table. Its label then has the form
+`ROW | COLUMN`, so the label tells which row the configuration belongs to.
 """
 
 from __future__ import annotations

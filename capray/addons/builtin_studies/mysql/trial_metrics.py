@@ -105,10 +105,10 @@ def read_metric(row: Row, metric: str) -> Reading:
 def read_mode_metric(row: Row, metric: str) -> Reading:
     """Return a metric of a trial that compares the replication modes.
 
-    After a failover, the write outage is the standard metric, which is that of the majority side.
-    The outage of the real measurements would count the deposed primary's lost writes as service.
-    Without a failover, that outage is used instead, because the majority side's clients have only
-    read-only replicas and can never write.
+    After a failover, the write outage is capray's standard metric, which covers the majority side.
+    The real measurements define the outage differently, and would count the deposed primary's lost
+    writes as service. Their definition is used only without a failover, because the majority side's
+    clients then have only read-only replicas and can never write.
     """
     if metric == "write_gap_s" and with_stored_doubts(row).get("leader_changes") != 0:
         return read_trial(row, STANDARD, scale=1 / SECOND)
@@ -130,9 +130,9 @@ def measure_replication(
 ) -> Row:
     """Return the metrics of a trial with replicas or a group, and with one client on each node.
 
-    `replicas_needed` is the source's rpl_semi_sync_source_wait_for_replica_count. The real
-    measurements count the values that were read and then lost only until the heal.
-    `counts_late_reads` includes the later reads.
+    `replicas_needed` is the source's rpl_semi_sync_source_wait_for_replica_count. As in the real
+    measurements, a lost value counts as read only if the read ended before the heal. With
+    `counts_late_reads`, later reads count too.
     """
     history, versions, fault = record.history, record.versions or [], record.faults[0]
     watched_us = record.end if counts_late_reads else fault.until or record.end

@@ -1,4 +1,4 @@
-"""Report the keys that a format declares with a `Harm`, if their values and the cluster call for it."""
+"""Report the keys with a declared `Harm` whose values are harmful in the given cluster."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ def report_harmful_keys(policy: str, draft: Draft, unread: Mapping[str, str]) ->
 
 
 def _keys_with_harmful_values(policy: str, draft: Draft) -> set[str]:
-    """Return the keys with a harmful value in any section, because each may be another server's."""
+    """Return the keys that have a harmful value in any section.
+
+    No section overrides another here, because the sections may belong to different servers.
+    """
     harms, found = formats()[policy].harms, set()
     for section in draft.sections:
         values: dict[tuple[str, tuple[str, ...]], list[str]] = {}

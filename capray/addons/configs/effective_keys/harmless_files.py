@@ -78,7 +78,7 @@ def _tunes_jvm(line: str) -> bool:
 
 
 def _statements(text: str) -> list[str]:
-    """Return the statements of SQL or CQL, with empty strings in place of their strings."""
+    """Return the statements of SQL or CQL, with each string literal replaced by `''`."""
     return list(filter(None, map(str.strip, _STRING.sub("''", text).split(";"))))
 
 

@@ -24,7 +24,7 @@ def property_values(text: str, name: str) -> list[str]:
 
 
 def flag_text(section: Section) -> str:
-    """Return the command and the values of a section, in which its JVM flags stand."""
+    """Return a section's values and command as one text, in which to search for JVM flags."""
     return " ".join([*(entry.value for entry in section.entries), section.container.command])
 
 

@@ -127,8 +127,8 @@ def report_unread_mentions(
 ) -> dict[str, str]:
     """Report each key with a mention that neither `explained` nor an `inactive` text accounts for.
 
-    A key with a `Harm` is only returned with the lines of such mentions, because the completed
-    cluster decides whether the key matters.
+    A key with a `Harm` is not reported here, because only the completed cluster decides whether the
+    key matters. The result maps each such key to a text that names the lines of those mentions.
     """
     explained = explained.copy()
     for text, count in Counter(inactive).items():

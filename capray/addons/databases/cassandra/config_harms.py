@@ -33,7 +33,8 @@ def _exceeds_default_lag(draft: Draft) -> bool:
     return is_periodic and (lag_ms is None or period_ms is None or lag_ms > 1.5 * period_ms)
 
 
-# Each key with the class that reads nothing. Since version 5.0, a class can stand below its key.
+# For each key, the class that does not read system_auth. Since version 5.0, the class can also be
+# given as `KEY.class_name`.
 _ALLOW_ALL = {
     "authenticator": "AllowAllAuthenticator",
     "authorizer": "AllowAllAuthorizer",

@@ -35,7 +35,7 @@ _SOURCE_TIMEOUTS = {
     "maxSyncSourceLagSecs": 30,
 }
 HARMS = {
-    "storage.engine": Harm(  # The flag --storageEngine has the same letters.
+    "storage.engine": Harm(  # The flag --storageEngine has the same normalized name.
         "selects an engine that may keep no data across a restart",
         Affects.LOSSES,
         safe=("wiredTiger", "mmapv1", "rocksdb"),

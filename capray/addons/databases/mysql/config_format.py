@@ -146,7 +146,10 @@ def _has_group_plugin(draft: Draft) -> bool:
 
 
 def _separate_roles(draft: Draft) -> None:
-    """Check the scripts while their statements are apart, and then separate the source's switch."""
+    """Report the values that a restart discards, and then separate the source's semisync switch.
+
+    The report comes first, because the separation can move the switch out of its script's section.
+    """
     report_transient_values(draft)
     separate_source_switch(draft)
 

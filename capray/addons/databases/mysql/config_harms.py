@@ -1,7 +1,7 @@
 """The options of MySQL whose harmful values the policy does not model.
 
-tests/data/config_keys/mysql.toml has the source and an example of each, and the class of every other
-option.
+tests/data/config_keys/mysql.toml gives a source and an example for each of these options. It also
+classifies all other options, for example as modelled or harmless.
 """
 
 from __future__ import annotations

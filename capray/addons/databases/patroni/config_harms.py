@@ -1,7 +1,7 @@
 """The keys of Patroni whose harmful values the policy does not model.
 
-tests/data/config_keys/patroni.toml has the source and an example of each, and the class of every other
-key.
+tests/data/config_keys/patroni.toml gives a source and an example for each of these keys. It also
+classifies all other keys, for example as modelled or harmless.
 """
 
 from __future__ import annotations

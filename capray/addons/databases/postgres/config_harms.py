@@ -1,7 +1,8 @@
 """The keys of PostgreSQL and repmgr whose harmful values the policies do not model.
 
 `SERVER_HARMS` also apply under Patroni and CloudNativePG, which override the other keys.
-tests/data/config_keys/ has the source and an example of each, and the class of every other key.
+tests/data/config_keys/ gives a source and an example for each key. It also classifies all other
+keys, for example as modelled or harmless.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ def has_standbys(draft: Draft) -> bool:
 
 
 def effect_on_commits(draft: Draft) -> Affects:
-    """Return what else a standby that stops streaming affects, which depends on the commits."""
+    """Return `Affects.OUTAGES` if commits may wait for a standby that has stopped streaming."""
     values = (str(draft.setting(name, "")) for name in _SYNCHRONOUS)
     return Affects.OUTAGES if any(value and is_not_off(value) for value in values) else Affects(0)
 
@@ -51,7 +52,7 @@ def _promotes(draft: Draft) -> bool:
 
 
 def _only_primary(draft: Draft) -> list[Server]:
-    """Return the primary in a list if the files tell it from the standbys, and else no server."""
+    """Return a list with the primary if the files distinguish it from the standbys, or else []."""
     servers = list_servers("postgres", draft)
     primaries = [server for server in servers if not server.is_replica]
     return primaries if len(primaries) == 1 < len(servers) else []

@@ -74,8 +74,7 @@ def explain(
 
 
 def _corrected(ops: Sequence[Operation], evidence: Evidence) -> str:
-    """Return the text `evidence.problem`, corrected if it wrongly says that a value was never
-    written.
+    """Return `evidence.problem`, corrected if it wrongly says that a value was never written.
 
     That mistake is possible because the evidence was computed from only the first operations of one
     key. If the whole history `ops` writes the value later or to another key, the returned text says

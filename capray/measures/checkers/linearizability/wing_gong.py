@@ -262,8 +262,7 @@ class Search:
         self.stack: list[Config] = [(False, 0, 0, first, 0, -1)]
 
     def _lay_out(self, calls: list[_Timed]) -> list[tuple[int, int]]:
-        """Number the completed calls in order of completion, and precompute which calls may come
-        next.
+        """Number the completed calls in order of completion, and find which may come next.
 
         For each number p, `self.opens[p]` becomes a bit mask of the calls from p on that had been
         invoked when call p completed. Returns (completion time, index in `calls`) for each
@@ -306,8 +305,7 @@ class Search:
         return completed
 
     def _look_ahead(self, calls: list[_Timed], completed: list[tuple[int, int]]) -> None:
-        """Precompute two tables with which the search abandons hopeless branches early (reduction
-        (g)).
+        """Precompute two tables that let the search abandon hopeless branches (reduction (g)).
 
         A branch is hopeless if some read can no longer become legal. For example, a counter at 5
         cannot be read as 3 unless a decrement remains to be placed.
@@ -392,8 +390,7 @@ class Search:
         return self.status
 
     def _descend(self, p: int, mask: int, s: int, used: int, prev: int) -> int:
-        """Follow one branch of the search greedily, and return the number of configurations
-        visited.
+        """Follow one branch of the search greedily, and return the count of configurations visited.
 
         The arguments are the starting configuration, in the notation of the module's docstring.
         Calls are appended to the linearization in order of completion, until all are placed or the
@@ -478,8 +475,7 @@ class Search:
         return placed
 
     def _is_wide(self, window: int) -> bool:
-        """Return whether it is faster to process the calls in the bit mask `window` by class than
-        singly.
+        """Return whether the calls in the bit mask `window` are faster to process by class.
 
         That is the case if the mask holds many more calls than there are classes of equivalent
         calls. As a side effect, this method builds `self.by_class`, the bit mask of each class's
@@ -564,8 +560,7 @@ class Search:
         return any(members & free and gives[k] == need for k, members in self.info_classes)
 
     def _rest(self, p: int, mask: int, s: int, used: int, prev: int) -> None:
-        """Push a configuration onto the search stack for each update, other than call p, that may
-        come next.
+        """Push a configuration onto the stack for each update besides call p that may be next.
 
         The search tries these alternatives when it backtracks. It takes completed calls first, in
         order of completion, and then `info` calls. Alternatives that reductions (b) and (e) make

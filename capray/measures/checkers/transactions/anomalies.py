@@ -209,8 +209,7 @@ _MOST_PAIRS = 10_000
 
 
 def classify_cycle(circle: Sequence[Edge], ops: Sequence[Operation] = ()) -> str:
-    """Return the name of the anomaly, such as "write skew", that the dependency cycle `circle`
-    shows.
+    """Return the anomaly, such as "write skew", that the dependency cycle `circle` shows.
 
     `ops` is the history, which helps to distinguish a lost update from read skew.
     """

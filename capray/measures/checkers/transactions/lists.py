@@ -60,12 +60,11 @@ class ListKey:
                 self.order, self.teller = step[2], at
 
     def _is_new(self, element: Hashable, at: int) -> bool:
-        """Try to record a transaction as the writer of `element`, and return whether it was
-        recorded.
+        """Try to record a transaction as the writer of `element`, and return whether it worked.
 
-        `at` is the transaction's position in the history. It is recorded if the element has no
-        writer yet, or only a writer that failed. Otherwise the append is a duplicate. A duplicate
-        is ignored if its transaction failed, and raises BadStep if not.
+        `at` is the transaction's position in the history. The transaction is recorded if the
+        element has no writer yet, or only a writer that failed. Otherwise the append is a
+        duplicate. A duplicate is ignored if its transaction failed, and raises BadStep if not.
         """
         other = self.writers.get(element)
         if other is None or self.ops[other].type == "fail":

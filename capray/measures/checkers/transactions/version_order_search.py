@@ -99,8 +99,7 @@ class VersionOrderSearch:
         return "valid"
 
     def forced(self) -> list[Edge]:
-        """Return the dependency edges that serve as evidence after the search has found no valid
-        order.
+        """Return the dependency edges that serve as evidence if the search found no valid order.
 
         These are the edges that the search added without relying on a guess, followed by the edges
         that closed the final cycle.

@@ -439,8 +439,7 @@ def _forced(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
 
 
 def candidate_removes(rule: VisibilityRule, read: int, effective: int) -> list[list[int]]:
-    """Return, for each element whose absence from `read` is unexplained, the removes that could
-    explain it.
+    """Return the candidate removes for each element whose absence from `read` is unexplained.
 
     An absence is unexplained if the read saw the element's add but no remove that cancels the add.
     `effective` is the bit mask of the removes that cancel their element's add.

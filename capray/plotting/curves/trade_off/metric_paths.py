@@ -42,7 +42,7 @@ PATHS = "Each path leads from the shortest partition to the longest, which has t
 NO_VALUE, NEVER = "n/a", "never"
 NO_STALE_READS = f"Stale reads do not apply ({NO_VALUE}) to a log, or if no read succeeded."
 SIDEWAYS = "A horizontal arrow marks a bound on the horizontal axis."
-MOST_MARKERS = 16  # This many configurations share a panel if each has only one point.
+MOST_MARKERS = 16  # With a swept setting, this many paths share a panel if each is a single point.
 MIXED_OUTCOMES = "Some points combine trials with distinct outcomes."
 
 
@@ -97,8 +97,9 @@ def build_metric_paths(
 ) -> MetricPaths:
     """Compute the figure of `metrics` against `x` from normalized rows.
 
-    By default, at most `MOST_OVERLAID` paths share a panel. Raises InputError if no
-    plotted trial has a value for any of `metrics`.
+    By default, at most `MOST_OVERLAID` paths share a panel, or `MOST_MARKERS` if a setting is swept
+    at a single partition duration. Raises InputError if no plotted trial has a value for any of
+    `metrics`.
     """
     rows = drop_stale_reads_of_logs([it for it in rows if not labels or line_label(it) in labels])
     has_settings = RESULT not in rows[0] and any(it["label"] != line_label(it) for it in rows)

@@ -14,8 +14,9 @@ import sys
 
 SOCKET_VARIABLE = "CAPRAY_FORK_SERVER_SOCKET"
 SCRIPT_VARIABLE = "CAPRAY_RAY_WORKER_SCRIPT"
-# With -S, Python skips its search for installed packages, which takes half of its start. With -P, the
-# script's folder cannot hide a module. The flag -I would also ignore PYTHONHOME, which a Python may need.
+# With -S, Python skips its search for installed packages, which takes half of its start-up time.
+# With -P, the script's folder cannot hide a module. The flag -I would also ignore PYTHONHOME, which
+# a Python may need.
 BARE_PYTHON_FLAG = "-SP"
 SIGKILL = 9
 PR_SET_PDEATHSIG = 1  # The option of prctl(2) that sends a process a signal when its parent dies.
