@@ -8,9 +8,11 @@ from decimal import Decimal
 from typing import NamedTuple
 
 from capray.errors import UNITS_US, duration_us, invalid_value, refused_because
-from capray.sweep.specification.size_limit import MOST_TRIALS
 
 EXAMPLE = "2s..120s:2s"
+# A step in the wrong unit gives millions of durations, and checking their scenarios would take many
+# minutes and gigabytes before the first trial.
+MOST_DURATIONS = 10_000
 _PART = r"(\d+(?:\.\d+)?) *([a-z]*)"
 # This also matches the other ways in which people write a range, so that the error can correct them.
 _RANGE = re.compile(rf"{_PART} *(\.\.\.?|-|:) *{_PART}(?: *(\.\.\.?|-|:|/) *{_PART})?")
@@ -31,11 +33,11 @@ class DurationRange(NamedTuple):
             yield f"{number}{self.unit}"
 
 
-def parse_duration_range(text: str, room: int = MOST_TRIALS) -> DurationRange | None:
+def parse_duration_range(text: str) -> DurationRange | None:
     """Return the range that `text` describes, or None if the text is not meant as a range.
 
     The range includes its end if a step arrives there. Raises InputError if the range is malformed
-    or has more than `room` durations.
+    or has more than `MOST_DURATIONS` durations.
     """
     match = _RANGE.fullmatch(text)
     if match is None:
@@ -61,9 +63,9 @@ def parse_duration_range(text: str, room: int = MOST_TRIALS) -> DurationRange | 
         )
     step_us = duration_us(stride, "durations")
     count = (end_us - start_us) // step_us + 1
-    if count > room:
+    if count > MOST_DURATIONS:
         reason = (
-            f"it has {count:,} durations, and a sweep has at most {MOST_TRIALS:,} trials. "
+            f"it has {count:,} durations, and a range has at most {MOST_DURATIONS:,}. "
             "Use a larger step"
         )
         raise refused_because("durations", text, reason)

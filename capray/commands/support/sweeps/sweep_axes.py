@@ -24,7 +24,6 @@ from capray.scenario.workload import RATE_FIELDS, override_workload
 from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.specification.selection import CAP_CLASSES, select_configurations
-from capray.sweep.specification.size_limit import MOST_TRIALS
 
 NODES = 5
 SEEDS = 3
@@ -60,7 +59,7 @@ def parse_durations(texts: Sequence[str]) -> tuple[str, ...]:
     """Return the distinct values of `--durations` with its ranges expanded, or raise InputError."""
     lengths: dict[str | int, str] = {}
     for text in split_at_commas(texts):
-        if steps := parse_duration_range(text, room=MOST_TRIALS - len(lengths)):
+        if steps := parse_duration_range(text):
             lengths.update(zip(steps.values_us, steps.texts(), strict=True))
         else:
             lengths[text if text in FIELD_DURATIONS else duration_us(text, "durations")] = text

@@ -47,8 +47,14 @@ def test_a_malformed_range_is_refused_with_an_example(typed, example):
 
 
 def test_a_range_is_counted_before_it_is_listed():
-    with pytest.raises(InputError, match="86,400,000,000,000,000,000 durations.* 10,000,000"):
+    with pytest.raises(InputError, match="86,400,000,000,000,000,000 durations.* 10,000"):
         parse_durations(["1us..1000000000d:1us"])
+
+
+def test_a_step_in_the_wrong_unit_is_refused():
+    assert len(parse_durations(["1ms..10s:1ms"])) == 10_000
+    with pytest.raises(InputError, match="it has 59,001 durations.* Use a larger step"):
+        parse_durations(["2s..120s:2ms"])
 
 
 def test_the_values_of_any_range_are_exact():
