@@ -203,7 +203,7 @@ def test_the_sensitivity_names_the_largest_change():
     conclusion, availability, *_ = answer("sensitivity").splitlines()
     assert conclusion.startswith('The results depend most on "Clients reach all", which had')
     assert availability.startswith('Availability for all clients changed most with "Clients reach')
-    assert availability.endswith(" for MongoDB w:1.")
+    assert availability.endswith("from 59% to >99% for MongoDB w:1.")
 
 
 def test_the_sensitivity_names_no_change_of_a_constant_metric():

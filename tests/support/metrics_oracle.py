@@ -1,4 +1,4 @@
-"""Draw random trials, and compute their metrics from the definitions in docs/measures.md alone.
+"""Draw random trials, and compute their metrics from the definitions in the manual alone.
 
 Each seed draws a policy, one to three faults and a workload. The faults include zones, random
 minorities and named groups. The oracle reads only a trial's record, and uses none of capray's metric

@@ -153,8 +153,13 @@ def test_the_stored_headline_matches_an_independent_computation():
     changed = {it["policy"] for it in schedules if it["seal"] != combine_digests(it["digests"])}
     outages = [it["values"]["gap_write_us"] for it in schedules if it["policy"] not in changed]
     outages = [it for it in outages if it["real"] >= 2e6]
-    readings = [one for it in outages for one in (it["real_reading"], *it["simulated_readings"])]
-    assert {it["kind"] for it in readings} <= {"exact", "never ended"}
+    assert {it["real_reading"]["kind"] for it in outages} == {"exact"}
+    for outage in outages:  # An outage that never ended must not decide a median.
+        median = np.median(outage["simulated"])
+        for value, reading in zip(outage["simulated"], outage["simulated_readings"]):
+            assert reading["kind"] == "exact" or (
+                reading["kind"] == "never ended" and value > median
+            )
     errors = [abs(np.median(it["simulated"]) - it["real"]) / 1e6 for it in outages]
     figures = np.median(errors), np.percentile(errors, 90, method="inverted_cdf"), max(errors)
     expected = (
