@@ -59,8 +59,11 @@ def module_names(root: Path) -> Iterator[str]:
             yield ".".join(parts)
 
 
-def describe(root: Path) -> dict[str, Any]:
-    """Return every public function, class and method that the package under `root` offers."""
+def describe(root: Path, documented_paths: list[str]) -> dict[str, Any]:
+    """Return every public function, class and method that the package under `root` offers.
+
+    `documented_paths` adds the names that a module supplies only through its `__getattr__`.
+    """
     names, skipped = {}, []
     for module_name in module_names(root):
         try:
@@ -69,7 +72,9 @@ def describe(root: Path) -> dict[str, Any]:
             skipped.append(f"{module_name} ({type(error).__name__}: {error})")
             continue
         exported = set(vars(module).get("__all__", ()))
-        for name in sorted({*vars(module), *exported}):
+        prefix = f"{module_name}:"
+        shown = [path.removeprefix(prefix) for path in documented_paths if path.startswith(prefix)]
+        for name in sorted({*vars(module), *exported, *shown}):
             thing: Any = getattr(module, name, None)
             is_definition = inspect.isclass(thing) or inspect.isfunction(inspect.unwrap(thing))
             if name.startswith("_") or not is_definition:
@@ -117,7 +122,7 @@ def child() -> None:
     origin = Path(importlib.import_module(PACKAGE).__file__ or "")
     if not origin.is_relative_to(root):
         sys.exit(f"{PACKAGE} was imported from {origin}, not from {root}")
-    answer = look_up(request["paths"]) if "paths" in request else describe(root)
+    answer = look_up(request["paths"]) if "paths" in request else describe(root, request["shown"])
     print("\n" + json.dumps(answer))
 
 
@@ -189,8 +194,8 @@ def read_release(checkout: Path, release: str) -> Release:
         unused = ":!results", ":!tests"
         archive = subprocess.check_output(["git", "-C", checkout, "archive", release, *unused])
         subprocess.run(["tar", "-x", "-C", root], input=archive, check=True)
-        described = ask_child(root)
         spelled_out, words = documented(root)
+        described = ask_child(root, shown=sorted(spelled_out))
     # A name that a module merely imports counts only where the release offered it there.
     names = {
         path: entry
