@@ -288,7 +288,8 @@ class Comparison:
 
         - A difference is statistically significant.
         - A metric shows a large change with every seed, at the majority of one configuration's points.
-        - The trials differ so much in length that a metric which the user named cannot be judged.
+        - The trials differ so much in length that a total, such as the number of stale reads, or a
+          metric that the user named cannot be judged.
         """
         return self.has_unjudged_metric or bool(find_decisive_differences(self.values))
 

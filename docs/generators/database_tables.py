@@ -68,6 +68,7 @@ HEADING = (
     "Stale reads",
     "Lost writes (RPO)",
 )
+LAG_IS_NOT_STALE = "Stale reads are n/a, because a consumer that only lags is not stale."
 COLUMNS = (
     "availability_during_minority",
     "availability_during_majority",
@@ -84,6 +85,7 @@ def tabulate_configurations(database: str, page: Path) -> str:
     first_policy = next(iter(configurations.values())).split()[0]
     command = f"capray run --policy {first_policy} {SCENARIO.format(seconds)}"
     body = []
+    rows = []
     readings = []
     for name, words in configurations.items():
         policy, *settings = words.split()
@@ -92,12 +94,14 @@ def tabulate_configurations(database: str, page: Path) -> str:
         row = json.loads(run(" ".join([command, *options, "--json"]), page))["measurement"]
         label = f"{name}<br>`{' '.join(options)}`" if options else name
         body.append((label, *format_cells(row)))
+        rows.append(row)
         readings += [read(row, column) for column in COLUMNS]
     isolated = "one" if database == "cassandra" else "the leader"
     sentences = (
         f"Each row is one trial that isolates {isolated} of three nodes for {seconds} s.",
         "Availability and stale reads are measured during the partition.",
         *explain_bounds(readings),
+        *([] if stale_reads_apply(rows) else [LAG_IS_NOT_STALE]),
         "To run a row, add its options to the command below.",
     )
     introduction = textwrap.fill(" ".join(sentences), 100)

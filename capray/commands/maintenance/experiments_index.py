@@ -33,7 +33,7 @@ PAGE = """# Experiments
 
 These scripts use only the public API, so [an edited copy](../docs/researchers.md#changing-a-setting)
 also works with later versions of capray. Start with the first, which is
-[the README's experiment](../docs/cap-tradeoff.md).
+[the experiment on CA, CP and AP](../docs/cap-tradeoff.md).
 
 {to_copy}
 ```sh

@@ -288,8 +288,8 @@ class CassandraSettings(Settings, frozen=True):
         """
         if self.centres > 1:
             accepts = (
-                "1 if the scenario has zones, which are the racks of one data centre. For several, "
-                "add --zones 0 and a --partition that names no zone"
+                "1 if the scenario has zones, which are the racks of one data centre. For several "
+                "data centres, add --zones 0 and a --partition that names no zone"
             )
             raise invalid_value("datacenters", self.datacenters, accepts)
         if not self.zones_as_racks:

@@ -144,7 +144,9 @@ def test_a_changed_model_loses_its_evidence_and_a_wrong_timeout_is_rejected(
     monkeypatch.setattr(judge, "with_fixed_length", lambda it: with_scaled_timeout(it, 1.01))
     for _ in range(2):  # Judging the trial again must not renew its seal.
         out = run_cli(monkeypatch, capsys, *COMMAND, "--stored")[1]
-        assert out.startswith("No fresh real trial") and "are left out" in " ".join(out.split())
+        assert out.startswith("No independent real trial") and "are left out" in " ".join(
+            out.split()
+        )
 
 
 def test_a_simulated_trial_that_ends_with_the_real_one_has_no_doubt_that_the_real_one_lacks():

@@ -216,7 +216,7 @@ def headline(schedules: Sequence[Row]) -> str:
 def _describe_outage_errors(schedules: Sequence[Row]) -> Iterator[str]:
     outages = counted_predictions(schedules, OUTAGE)
     if not outages:
-        yield f"No fresh real trial showed a write outage of at least {LEAST_OUTAGE_S} s."
+        yield f"No independent real trial showed a write outage of at least {LEAST_OUTAGE_S} s."
         return
     yield (
         f"The models were compared with {format_count(len(outages), 'real write outage')} of at "

@@ -111,7 +111,7 @@ def describe_unknown_keys(config: ClusterConfig) -> str:
     if not config.unlisted:
         return ""
     keys = format_count(config.unlisted, "unknown key")
-    return f"capray assumes {keys} to be harmless (not named, as a name may be part of a secret)"
+    return f"capray assumes {keys} to be harmless (names are hidden, because they may hold secrets)"
 
 
 def describe_unread_stop_keys(config: ClusterConfig | None) -> str:
