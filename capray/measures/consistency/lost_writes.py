@@ -32,12 +32,12 @@ unchecked_writes: The reason why some acknowledged operations were not checked f
     for example because their values expire during the trial. Other trials lack this column.
 lost_writes_during: The number of lost writes that were scheduled during the faults, overall and by
     side. It is null without such requests, or if `lost_writes` is null.
-lost_write_time: The length of the period in which at least one client's acknowledged writes were
-    lost (the achieved RPO), in microseconds. It runs from the start of the first lost write to the
-    acknowledgement of the last. The time between two lost writes of a client counts, unless another
-    of its writes failed or survived in between. The value can exceed the length of a partition,
-    because an old leader may keep acknowledging writes after the partition heals. It is 0 only if
-    no write was lost, and null if `lost_writes` is null.
+lost_write_time: The total length of the periods in which at least one client's acknowledged writes
+    were lost (the achieved RPO), in microseconds. A period runs from the start of its first lost
+    write to the acknowledgement of its last. It includes the time between two lost writes of a
+    client, unless another of that client's writes failed or survived in between. The value can
+    exceed the length of a partition, because an old leader may keep acknowledging writes after the
+    partition heals. It is 0 only if no write was lost, and null if `lost_writes` is null.
 loss_reaches_start: Whether a crash lost even the first acknowledged write of the affected shards.
     The lost writes and the RPO are then lower bounds, because a cluster that has run for longer
     could lose more. Other trials lack this column.
