@@ -80,9 +80,6 @@ class Definition(NamedTuple):
     # The kind of anomaly that the metric is about. Together with `is_anomaly`, it makes a finding
     # that every summary reports. Alone, it marks another view of a finding, such as a read's age.
     kind: Anomaly | None = None
-    # Whether the metric is a time that starts when the partition heals. Such a time can jump between
-    # partition durations, so a plot joins its points only if the durations are close together.
-    starts_at_heal: bool = False
 
 
 def definitions_from_docstring(

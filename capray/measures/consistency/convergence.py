@@ -36,14 +36,7 @@ from capray.scenario.fault_kinds import kind_named
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition(
-        "convergence",
-        "V",
-        worse="higher",
-        how="us",
-        line="convergence after healing",
-        starts_at_heal=True,
-    ),
+    Definition("convergence", "V", worse="higher", how="us", line="convergence after healing"),
 )
 # The few seconds before a fault show only a part of the lags that a whole trial has, so a cluster
 # that always lags is allowed a multiple of the longest.

@@ -170,21 +170,9 @@ DEFINITIONS = definitions_from_docstring(
         line="requests to resolve the {kind} outage",
     ),
     Definition(
-        "recovery_first",
-        "H",
-        worse="higher",
-        how="us",
-        line="recovery of {kind}s for all clients",
-        starts_at_heal=True,
+        "recovery_first", "H", worse="higher", how="us", line="recovery of {kind}s for all clients"
     ),
-    Definition(
-        "recovery_last",
-        "H",
-        worse="higher",
-        how="us",
-        line="last failure after healing",
-        starts_at_heal=True,
-    ),
+    Definition("recovery_last", "H", worse="higher", how="us", line="last failure after healing"),
 )
 SERVED = ("availability", "unanswered_share", "latency_p50_us", "latency_p99_us", "operations")
 # A start of this length can hide among the latencies of a running cluster with a LAN and SSDs.

@@ -18,14 +18,7 @@ from capray.measures.inputs.trial_data import TrialData
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
-    Definition(
-        "first_write",
-        "H",
-        worse="higher",
-        how="us",
-        line="first write after healing",
-        starts_at_heal=True,
-    ),
+    Definition("first_write", "H", worse="higher", how="us", line="first write after healing"),
     since="2026-12-20",
 )
 
