@@ -500,24 +500,12 @@ def why_loss_is_unknown(row: Metrics) -> str:
 
 def is_unsettled(row: Metrics, column: str) -> bool:
     """Return whether a metric could have grown if the trial had run longer."""
-    rules = _rules_of(column)
-    if rules.counts_losses:  # Reports ask this very often, and a count has no further rules.
-        row = with_stored_doubts(row) if column in row else row
-        return Doubt.UNSETTLED in _find_doubts(row, rules)
     return Doubt.UNSETTLED in read(row, column).doubts
 
 
 def count_never_ended(rows: Iterable[Metrics], column: str) -> int:
     """Return the number of trials that ended before the event that `column` times."""
-    flag = _rules_of(column).flag
-    # Most rows have no flag, and testing that is much faster than reading them.
-    flagged = (
-        row
-        for row in rows
-        if column in (WRITE_OUTAGE, NODE_OUTAGE)
-        or _has_not_ended(with_stored_doubts(row) if column in row else row, column, flag)
-    )
-    return sum(read(row, column).never_ended for row in flagged)
+    return sum(read(row, column).never_ended for row in rows)
 
 
 def flag_metric_of(column: str) -> str:

@@ -9,15 +9,11 @@ from capray.addons.choose.constraints import parse_constraint
 from capray.measures.readings import (
     IN_SENTENCE,
     NEVER,
-    Doubt,
     Kind,
     combine,
-    count_never_ended,
-    is_unsettled,
     read,
     word,
 )
-from capray.measures.stored_doubts import STORED_DOUBTS
 
 OUTAGE = "write_outage_us"
 UNSETTLED = {"unsettled": "node 0 was starting", "unsettled_outage": True}
@@ -94,20 +90,6 @@ def test_a_condition_is_decided_only_as_the_real_value_would_decide_it():
             assert not holds
         elif not condition.why_unknown(row):
             assert holds
-
-
-@pytest.mark.parametrize("column", [OUTAGE, "read_outage_us", "convergence_us", "lost_writes"])
-def test_the_shortcuts_agree_with_whole_readings(column):
-    chance = random.Random(1)
-    flags = ["write_outage_censored", "failover_read_censored", "convergence_censored"]
-    flags += ["unsettled_loss", "unsettled_outage", "divergence_final", "outage_unresolved_write"]
-    for _ in range(300):
-        doubts = dict.fromkeys(chance.sample(flags, 3), True)
-        row = chance.choice([{column: 3}, {column: None}, {}])
-        row |= chance.choice([doubts, {STORED_DOUBTS: doubts}])
-        reading = read(row, column)
-        assert count_never_ended([row], column) == reading.never_ended
-        assert is_unsettled(row, column) == (Doubt.UNSETTLED in reading.doubts)
 
 
 def test_a_verdict_that_is_false_is_not_mistaken_for_a_count_of_zero():
