@@ -25,7 +25,7 @@ file_mounts:
 rsync_exclude: [.git, ".venv*", results]
 rsync_filter: [.gitignore]
 setup_commands:
-  - cd ~/capray && python3 -m venv .venv && .venv/bin/pip install -q -c constraints.txt -e '.[cluster]'
+  - cd ~/capray && python3.14 -m venv .venv && .venv/bin/pip install -q -c constraints.txt -e '.[cluster]'
 head_start_ray_commands:
   - ~/capray/.venv/bin/ray stop
   # With `type: local`, Ray's newer autoscaler counts the head as a worker and never starts the last one.

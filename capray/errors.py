@@ -337,7 +337,7 @@ def translate_msgspec_error(
     for name, index in re.findall(r"([A-Za-z_]+)|\[(\d+)\]", field):
         try:
             value = value[name] if name else value[int(index)]  # type: ignore[index]
-        except (KeyError, IndexError, TypeError):
+        except KeyError, IndexError, TypeError:
             break
     where = f"{what}{'.' if field else ''}{field}"
     if problem.startswith("Object contains unknown field"):
@@ -384,7 +384,7 @@ def describe_user_exception(error: BaseException) -> str:
     message = str(error)
     if isinstance(error, SyntaxError):
         message, place, line = error.msg, error.filename or place, error.lineno
-    if re.match(r"source code.* null bytes|\(unicode error\) 'utf-8'", message):
+    if re.match(r"source code.* null bytes|Non-UTF-8 code", message):
         # Python names no file if the source has null bytes, as UTF-16 has.
         if file := getattr(error, "filename", None):
             return f"{file}: {NOT_UTF8}"

@@ -19,7 +19,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, TextIO, TypeVar
+from typing import Any, TextIO
 from unicodedata import normalize
 
 import msgspec
@@ -77,7 +77,6 @@ from capray.record.record import Operation
 
 # The state budget of each additional check that helps to explain an invalid history.
 _EXCUSE_BUDGET = 20_000
-Answer = TypeVar("Answer")
 _VACUOUS = "without anything to check"
 _PICTURES = (".svg", ".png", ".pdf")
 
@@ -443,7 +442,7 @@ def _judge_transactions(file: str, history: HistoryFile, request: CheckOptions) 
     )
 
 
-def _timed(ask: Callable[[], Answer]) -> tuple[Answer, int]:
+def _timed[Answer](ask: Callable[[], Answer]) -> tuple[Answer, int]:
     """Call `ask`, and return its result and the CPU time that it took in nanoseconds."""
     # A search keeps all its objects until it ends, so garbage collection would free nothing and
     # would only waste time on traversing the loaded histories.
@@ -567,7 +566,7 @@ def _listed(file: Path) -> dict[str, Any]:
     """Return the entry for `file` in the index.json of its folder, or an empty dictionary."""
     try:
         index = json_module.loads(read_text(file.parent / "index.json"))
-    except (InputError, ValueError):
+    except InputError, ValueError:
         return {}
     name = re.sub(r"(\.(jsonl|json|edn))?(\.gz)?$", "", file.name, count=1, flags=re.IGNORECASE)
     entry = index.get(name) if isinstance(index, dict) else None

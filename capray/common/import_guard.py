@@ -108,5 +108,5 @@ def is_results_directory(folder: Path) -> bool:
     """Return whether `folder` has the manifest of a results directory."""
     try:
         return is_manifest(json.loads(read_text(folder / "manifest.json")))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False

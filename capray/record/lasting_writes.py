@@ -44,6 +44,6 @@ def _lasts(op: Operation, end_us: int) -> bool:
         return False
     try:
         ttl_us = op.kind.ttl_us_in(op.value)
-    except (TypeError, ValueError, LookupError):  # An imported history can have any argument.
+    except TypeError, ValueError, LookupError:  # An imported history can have any argument.
         return False
     return op.type == "fail" or op.invoke + ttl_us > end_us + ROUNDING_US

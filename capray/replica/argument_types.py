@@ -9,12 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from operator import index
-from typing import TypeAlias
 
-Integer: TypeAlias = int  # A numpy integer is accepted too.
-Microseconds: TypeAlias = int  # Any other number is rounded up.
-Flag: TypeAlias = bool  # Any other value counts as true or false.
-Nodes: TypeAlias = tuple[int, ...]  # A list, a range or a numpy array is accepted too.
+type Integer = int  # A numpy integer is accepted too.
+type Microseconds = int  # Any other number is rounded up.
+type Flag = bool  # Any other value counts as true or false.
+type Nodes = tuple[int, ...]  # A list, a range or a numpy array is accepted too.
 
 
 def as_nodes(nodes: Iterable[int]) -> tuple[int, ...]:

@@ -9,10 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
 from functools import lru_cache
-from typing import TypeAlias
 
-Layout: TypeAlias = int | tuple[int, ...]
-Sites: TypeAlias = tuple[tuple[int, ...], ...]  # the nodes of each site
+type Layout = int | tuple[int, ...]
+type Sites = tuple[tuple[int, ...], ...]  # the nodes of each site
 ZONE, RACK, DATACENTER = "zone", "rack", "data centre"
 
 

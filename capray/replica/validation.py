@@ -204,7 +204,7 @@ def _syntax_nodes(policy: type) -> Iterator[ast.AST]:
         if kind is not object and not kind.__module__.startswith("capray."):
             try:
                 yield from ast.walk(ast.parse(dedent(getsource(kind))))
-            except (OSError, TypeError, SyntaxError):
+            except OSError, TypeError, SyntaxError:
                 continue
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import lru_cache
 from inspect import get_annotations
-from typing import Annotated, Any, TypeVar, cast, get_args, get_origin
+from typing import Annotated, Any, cast, get_args, get_origin
 
 import msgspec
 
@@ -33,7 +33,6 @@ from capray.replica.validation import describe_accepted_values
 # of the compiled event queue and of encoded messages.
 LONGEST_US = 10**16
 BOOLEANS = {"on": True, "yes": True, "off": False, "no": False}
-S = TypeVar("S", bound=msgspec.Struct)
 
 
 @lru_cache(maxsize=256)
@@ -57,7 +56,7 @@ def settings_of(policy: type[Replica], given: dict[str, Any]) -> Settings:
     return cast(Settings, parse_settings_struct(policy.Settings, policy.name, given))
 
 
-def cap_durations(settings: S) -> S:
+def cap_durations[S: msgspec.Struct](settings: S) -> S:
     """Return the settings with every duration above `LONGEST_US` replaced by that duration."""
     endless = [
         name

@@ -155,7 +155,7 @@ def _parse_threshold(text: str, measure: str) -> float:
         if is_duration and text.strip().endswith(tuple(UNITS_US)):
             return float(duration_us(text, "threshold"))
         number = float(text)
-    except (InputError, ValueError):
+    except InputError, ValueError:
         return -1.0
     return number if number < float("inf") else -1.0
 

@@ -84,7 +84,7 @@ def is_same_code(one: str | bytes, other: str | bytes) -> bool:
     """Return whether two Python sources differ at most in comments, formatting and docstrings."""
     try:
         return one == other or _dump_syntax(one) == _dump_syntax(other)
-    except (SyntaxError, ValueError, RecursionError):
+    except SyntaxError, ValueError, RecursionError:
         return False
 
 

@@ -186,7 +186,7 @@ def read_source_file(path: Path) -> str:
     try:
         with tokenize.open(path) as file:
             return file.read()
-    except (SyntaxError, UnicodeError):  # Python itself tolerates such bytes in a comment.
+    except SyntaxError, UnicodeError:  # Python itself tolerates such bytes in a comment.
         raise UnreadableFile(path, NOT_UTF8) from None
 
 

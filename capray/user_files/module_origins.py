@@ -45,7 +45,7 @@ def locate_module(name: str) -> ModuleOrigin | None:
         spec = find_spec_without_loading(name, search_path)
     except KeyError:  # Python describes a nested namespace package only if its parent is loaded.
         return ModuleOrigin(None, [os.path.join(it, last) for it in search_path or ()])
-    except (ImportError, SyntaxError, ValueError):  # A zip file's finder compiles the module.
+    except ImportError, SyntaxError, ValueError:  # A zip file's finder compiles the module.
         return None
     if spec is None:
         return None

@@ -140,7 +140,7 @@ def _list_imports(source: bytes, package: str) -> dict[str, bool]:
     """Return the modules that `source` imports, each with whether loading `source` may use it."""
     try:
         tree = ast.parse(source)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return {}
     at_load = _find_nodes_that_run_at_load(tree)
     read = {node.id for node in at_load if isinstance(node, ast.Name)}

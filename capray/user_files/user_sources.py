@@ -78,7 +78,7 @@ def code_digest(text: Source) -> str:
         return DATA_PREFIX + hashlib.blake2b(text, digest_size=8).hexdigest()
     try:
         tokens = list(tokenize.generate_tokens(io.StringIO(text).readline))
-    except (tokenize.TokenError, SyntaxError):
+    except tokenize.TokenError, SyntaxError:
         normalized = text
     else:
         layout = {tokenize.NEWLINE: "\n", tokenize.INDENT: "\n\t", tokenize.DEDENT: "\n\b"}

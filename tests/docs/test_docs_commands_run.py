@@ -47,7 +47,7 @@ pytestmark = [
 # other machines and an SSH login, so test_docs_ray_cluster.py runs them. The contributors' commands
 # would start `.ci/run` again, or rewrite a file in `tests/`.
 NOT_RUN_HERE = (
-    r"pip install (?!\./tests)|uv add|python3 -m venv|python -m pytest|ray (up|job|rsync-down)"
+    r"pip install (?!\./tests)|uv add|python3\.14 -m venv|python -m pytest|ray (up|job|rsync-down)"
     r"|run lint|python tests/experiments/"
 )
 PAGES_WITH_A_RAY_HEAD = (ROOT / "README.md", ROOT / "docs/ray-cluster.md")

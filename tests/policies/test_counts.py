@@ -51,10 +51,7 @@ def counted(policy: str) -> dict[str, int]:
         "calls": sum(
             count
             for code, count in calls.items()
-            # from Python 3.12 on a comprehension is no call
-            if isinstance(code, CodeType)
-            and code.co_filename.startswith(ours)
-            and not code.co_name.endswith("comp>")
+            if isinstance(code, CodeType) and code.co_filename.startswith(ours)
         ),
     }
 

@@ -5,6 +5,7 @@ import warnings
 
 import msgspec
 import pytest
+from support.command_line import run_cli
 
 from capray import Grid, InputError, Scenario, Sweep, Variant, read_config
 from capray.errors import InputWarning
@@ -18,7 +19,6 @@ from capray.scenario.stories.story import story_from_dict, story_toml
 from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
-from tests.support.command_line import run_cli
 
 PARTITION = {"shape": "majority", "at": "1s", "for": "1s"}
 

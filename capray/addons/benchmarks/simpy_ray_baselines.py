@@ -175,7 +175,7 @@ class SimpyStore(SimpyCallbacksLeanest):
         for node in range(nodes):
             self.env.process(self.serve(node))
 
-    def serve(self, node: int) -> Generator[Any, Any, None]:
+    def serve(self, node: int) -> Generator[Any, Any]:
         """Pass each message in a node's inbox to its register, as a SimPy process."""
         while True:
             self.registers[node].receive((yield self.inboxes[node].get()))
@@ -184,7 +184,7 @@ class SimpyStore(SimpyCallbacksLeanest):
         self.messages += 1
         self.env.process(self.deliver(peer, message))
 
-    def deliver(self, peer: int, message: Message) -> Generator[Any, Any, None]:
+    def deliver(self, peer: int, message: Message) -> Generator[Any, Any]:
         """Put a message into a peer's inbox after the network latency, as a SimPy process."""
         yield self.env.timeout(FLOOR_US + self.dice.expovariate(1 / TAIL_US))
         yield self.inboxes[peer].put(message)

@@ -108,7 +108,7 @@ def _translate(policy: str, keys: list[ConfigKey], name: str, value: str) -> str
         return f"{own_name}={value}"
     try:
         setting, converted = convert_value(policy, keys, value)
-    except (UnreadableValue, UnmodelledValue):
+    except UnreadableValue, UnmodelledValue:
         if is_own_name:
             return ""
         accepts = f"a number of {unit}, or a duration with a unit" if unit else ""

@@ -129,7 +129,7 @@ def parse_amount(text: str, unit: str = "") -> float | None:
     units = {**_TIME_UNITS_US, "d": 24 * UNITS_US["h"]} if unit else _BYTE_UNITS
     try:
         amount = _parse_quantity(text, units, unit)
-    except (UnreadableValue, UnmodelledValue):
+    except UnreadableValue, UnmodelledValue:
         return None
     return amount / units[unit] if unit else amount
 

@@ -8,14 +8,13 @@ tabulates the documented configurations. This interface is provisional.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 from capray.addons.guarantees.documented import Claim, LadderConfig
 from capray.replica.profile import DatabaseProfile
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial
 
-R = TypeVar("R")
 OTHER_FAULTS = ""  # The key of the guarantee under every fault that has no entry of its own.
 STRICTEST = Claim("linearizable", "what nobody says otherwise")
 # These claims hold only if some mechanism delivers the writes that a replica has missed.
@@ -112,7 +111,7 @@ def guarantees_of(profile: DatabaseProfile) -> DatabaseGuarantees:
     return DatabaseGuarantees() if part is None else part.Guarantees()
 
 
-def running_replicas(trial: Trial, policy: type[R]) -> list[R]:
+def running_replicas[R](trial: Trial, policy: type[R]) -> list[R]:
     """Return the replicas of the class `policy` whose processes run at the end of a trial."""
     # With remote clients, an adapter wraps the policy's replica.
     replicas = [getattr(node.replica, "replica", node.replica) for node in trial.nodes if node.up]

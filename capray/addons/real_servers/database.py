@@ -15,13 +15,12 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
-from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 from capray.errors import invalid_value
 from capray.record.record import CLIENT_TIMEOUT
 from capray.replica import Action
 
-Connection = TypeVar("Connection")
 SUBNET = "10.0.0.0/24"  # This network exists only inside a trial's private namespaces.
 UNSENT = "The request had not been sent."
 POLL_TIMEOUT_S = 3.0  # The time that a server has for one of capray's own questions.
@@ -378,7 +377,7 @@ class LogDatabase(Database):
         """
 
 
-class ConnectionPool(Generic[Connection]):
+class ConnectionPool[Connection]:
     """Idle connections by address, so that each request has a connection of its own.
 
     The simulated clients of Redis and PostgreSQL work in the same way.

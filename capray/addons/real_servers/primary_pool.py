@@ -14,12 +14,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
-from typing import Generic
 
-from capray.addons.real_servers.database import Connection, Rejected, TimedOut, before_sending
+from capray.addons.real_servers.database import Rejected, TimedOut, before_sending
 
 
-class PrimaryPool(Generic[Connection]):
+class PrimaryPool[Connection]:
     """Connections to whichever of several hosts accepts writes."""
 
     def __init__(

@@ -1,4 +1,4 @@
-"""The system calls and signals that real servers need, and that Windows lacks.
+"""The system calls and signals that real servers need, and that Windows or macOS lacks.
 
 Real servers run only on Linux, but the drivers and their settings can be imported anywhere.
 """
@@ -6,12 +6,13 @@ Real servers run only on Linux, but the drivers and their settings can be import
 import sys
 from typing import Any
 
-if sys.platform == "win32":
+if sys.platform != "linux":
 
     def __getattr__(name: str) -> Any:
-        raise AttributeError(f"Windows has no {name}")
+        raise AttributeError(f"This system has no {name}")
 
-else:
+
+if sys.platform != "win32":
     from fcntl import LOCK_EX, flock, ioctl
     from os import O_NONBLOCK, fork, getpgid, killpg, setpgid, setsid, wait
     from signal import SIGCONT, SIGKILL, SIGSTOP
@@ -31,3 +32,8 @@ else:
         "setsid",
         "wait",
     ]
+
+if sys.platform == "linux":
+    from os import CLONE_NEWNET, setns, unshare
+
+    __all__ += ["CLONE_NEWNET", "setns", "unshare"]

@@ -241,7 +241,7 @@ def _replace_triggers_with_times(schedule: Schedule) -> Iterator[Schedule]:
             if waiting
             else []
         )
-    except (Exception, SystemExit):  # noqa: BLE001  # (the policy's error is the violation)
+    except Exception, SystemExit:  # noqa: BLE001  # (the policy's error is the violation)
         return
     timed = {fault["at_us"] for fault in faults if "on" not in fault}
     for at in waiting:

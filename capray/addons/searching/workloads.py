@@ -8,14 +8,12 @@ fault.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from capray.common.plain_data import Raw
 from capray.replica import MS, SECOND
 from capray.replica.random_streams import Stream
 from capray.scenario.workload import LEADER
 
-T = TypeVar("T")
 WRITES = (3, 5, 8, 14)  # The possible numbers of writes in a schedule.
 # This workload is so slow that it issues only the final reads.
 SILENT = {"rate": 0.001, "arrivals": "even"}
@@ -24,7 +22,7 @@ LOCK = "seat"
 STYLES = ("read_then_write", "in_place", "for_update")
 
 
-def pick_random(dice: Stream, values: Sequence[T]) -> T:
+def pick_random[T](dice: Stream, values: Sequence[T]) -> T:
     return values[dice.below(len(values))]
 
 

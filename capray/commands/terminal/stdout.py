@@ -37,6 +37,9 @@ class MainThreadStdout(io.TextIOBase):
     def flush(self) -> None:
         self.out.flush()
 
+    def close(self) -> None:
+        """Do not flush at garbage collection, when the stream's owner may have closed it."""
+
     def isatty(self) -> bool:
         return self.out.isatty()
 

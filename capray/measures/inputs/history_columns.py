@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import compress
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -22,7 +22,6 @@ from capray.record.record import ClientPlacement, Operation, Timeouts
 
 Flags = npt.NDArray[np.bool_]
 Times = npt.NDArray[np.int64]
-Found = TypeVar("Found")
 Place = tuple[int, int]  # a time segment (an index in FaultTimeline.cells) and a node
 # These are special values of `ClientPlacement.beside`.
 OUTSIDE = -1
@@ -158,7 +157,7 @@ def with_columns(history: Sequence[Operation]) -> HistoryColumns:
     return history if isinstance(history, HistoryColumns) else HistoryColumns(history)
 
 
-class ReadTally(NamedTuple, Generic[Found]):
+class ReadTally[Found](NamedTuple):
     """The reads of one phase and side, excluding final reads.
 
     `meant` counts the scheduled reads and `answered` the successful reads. `stale` has one finding
@@ -172,7 +171,7 @@ class ReadTally(NamedTuple, Generic[Found]):
     stale: list[Found]
 
 
-def tally_reads_by_phase_and_side(
+def tally_reads_by_phase_and_side[Found](
     ops: HistoryColumns, calendar: FaultTimeline, stale: Mapping[int, Found] | None
 ) -> Iterator[ReadTally[Found]]:
     """Yield the scheduled, successful and stale reads of each combination of phase and side.

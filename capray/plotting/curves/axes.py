@@ -12,7 +12,7 @@ the cluster size. Such a sweep gets one axis for each dimension instead.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import InputError, duration_us, invalid_value, unknown_name
@@ -30,7 +30,6 @@ from capray.sweep.user_measures import AXIS_PREFIX
 
 __all__ = ["DURATION", "NODES", "Tick"]
 CONFIGURATION = "configuration"  # The value of `by` that gives each configuration a line.
-Value = TypeVar("Value")
 
 
 class CurveAxis(NamedTuple):
@@ -381,7 +380,9 @@ def _one_axis_per_dimension(
     return axes if all(len(own) == 1 or own <= drawn for own in points.values()) else []
 
 
-def value_with_most(rows: Sequence[Row], column: str, varied: str, preferred: Value) -> Value:
+def value_with_most[Value](
+    rows: Sequence[Row], column: str, varied: str, preferred: Value
+) -> Value:
     """Return the value of `column` that occurs with the most distinct values of column `varied`.
 
     An example is the partition duration that was run at the most cluster sizes. The value

@@ -7,7 +7,6 @@ therefore use the panels as `panels.py` built them.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TypeVar
 
 from capray.plotting.curves.axes import CONFIGURATION, Tick
 from capray.plotting.curves.panels import CensoredPoint, CurvePoint, Curves, Panel
@@ -15,7 +14,6 @@ from capray.plotting.points.curve_dimensions import find_dimensions
 
 WIDEST_STEP = 0.18  # The distance between the points of one category, relative to its width.
 WIDEST_GROUP = 0.7
-Point = TypeVar("Point", CurvePoint, CensoredPoint)
 
 
 def put_configurations_on_axis(curves: Curves) -> Curves:
@@ -68,7 +66,9 @@ def spread_within_categories(panel: Panel, labels: Sequence[str]) -> Panel:
 
 
 def _move_points(panel: Panel, move: Callable[[str, Tick], Tick]) -> Panel:
-    def moved(lines: Mapping[str, Sequence[Point]]) -> dict[str, list[Point]]:
+    def moved[Point: (CurvePoint, CensoredPoint)](
+        lines: Mapping[str, Sequence[Point]],
+    ) -> dict[str, list[Point]]:
         return {
             label: [point._replace(tick=move(label, point.tick)) for point in points]
             for label, points in lines.items()

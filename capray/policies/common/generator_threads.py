@@ -9,11 +9,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Generator, Hashable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from capray.replica import Replica
 
-T = TypeVar("T")
 FOREVER = -1
 
 
@@ -24,7 +23,7 @@ class Wait(NamedTuple):
     us: int = FOREVER
 
 
-Thread = Generator[Wait, Any, T]  # T is the type of the thread's result.
+type Thread[T] = Generator[Wait, Any, T]  # T is the type of the thread's result.
 
 
 def sleep(us: int) -> Thread[None]:

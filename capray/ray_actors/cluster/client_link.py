@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from capray.ray_actors.cluster.ray_internals import RayClient
 
@@ -24,7 +24,6 @@ GRACE_S = 90
 PING_EVERY_S = 1.0
 PING_TIMEOUT_S = 4.0
 OLDEST_ANSWER_S = 10.0  # `recent_answer` waits for a new answer instead of returning an older one.
-Answer = TypeVar("Answer")
 
 
 class ClientLink:
@@ -82,7 +81,7 @@ class ClientLink:
         """
         return self.client.has_ended or self.client.is_transport_error(error)
 
-    def recent_answer(self, question: Callable[..., Answer], *arguments: object) -> Answer:
+    def recent_answer[Answer](self, question: Callable[..., Answer], *arguments: object) -> Answer:
         """Return a recent result of `question(*arguments)`, and refresh it in the background.
 
         The call blocks only if there is no result yet, or if the result is older than

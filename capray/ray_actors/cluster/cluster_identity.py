@@ -41,7 +41,7 @@ def names_connected_cluster(address: str) -> bool:
         return recorded is None or names_connected_cluster(recorded)
     try:
         return address == connected_address() or _is_address_of_head(address)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from functools import lru_cache
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import ray
 
@@ -21,7 +21,6 @@ from capray.ray_actors.cluster.worker_starts import explain_dead_raylet
 
 READ_EVERY_S = 1.0  # The driver asks Ray about the cluster at most this often.
 SILENT_WAIT_S = 3.0  # A shorter wait for resources is normal, and is not reported.
-Answer = TypeVar("Answer")
 
 
 class Machine(NamedTuple):
@@ -55,7 +54,7 @@ def read_cluster() -> ClusterState:
     return _read(_ask_ray)
 
 
-def _read(question: Callable[[float], Answer]) -> Answer:
+def _read[Answer](question: Callable[[float], Answer]) -> Answer:
     """Return a recent result of `question`, which is a cached query about the cluster.
 
     The query's argument is a number that changes every `READ_EVERY_S` and so expires the cache. On

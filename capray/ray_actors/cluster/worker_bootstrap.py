@@ -36,7 +36,7 @@ DEPENDENCIES = {
 }
 # The lowest version of each package that pyproject.toml allows. Ray compares its own versions.
 MINIMUM_VERSIONS = {
-    "numpy": "1.26",
+    "numpy": "2.3.2",
     "plotly": "6.1",
     "msgspec": "0.21",
     "polars": "1.0",
@@ -45,7 +45,7 @@ MINIMUM_VERSIONS = {
     "mpmath": "1.3",
     "mypy-extensions": "1.0",
     "tomli-w": "1.0",
-    "pyyaml": "6.0.1",
+    "pyyaml": "6.0.3",
     "python-dotenv": "1.0",
     "javaproperties": "0.8",
     "psutil": "5.9.4",

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import wraps
-from typing import Any, ParamSpec, Self
+from typing import Any, Self
 
 import msgspec
 
@@ -31,8 +31,6 @@ from capray.simulation.trial import Trial
 FOREVER_US = 1 << 44
 CRASHES = tuple(KindsWith("ends_process"))
 STEP_US = 1_000  # Virtual time advances in steps of this size while a client waits.
-
-_P = ParamSpec("_P")
 
 
 class LocalInteractiveTrial(InteractiveTrial):
@@ -109,7 +107,7 @@ class ActorInteractiveTrial:
         self.connection.interactive_trials.discard(self)
 
 
-def _refusing_size_as_first_argument(init: Callable[_P, None]) -> Callable[_P, None]:
+def _refusing_size_as_first_argument[**P](init: Callable[P, None]) -> Callable[P, None]:
     """Wrap `Cluster.__init__` so that it rejects a number as its first argument.
 
     For a call such as `Cluster(5, policy="etcd")`, the InputError shows the correct call, which
@@ -117,7 +115,7 @@ def _refusing_size_as_first_argument(init: Callable[_P, None]) -> Callable[_P, N
     """
 
     @wraps(init)
-    def checked(*args: _P.args, **kwargs: _P.kwargs) -> None:
+    def checked(*args: P.args, **kwargs: P.kwargs) -> None:
         if len(args) > 1 and isinstance(size := args[1], int):
             call = f'Cluster("cassandra", nodes={size})'
             raise invalid_value("policy", size, f"a database as the first argument, as in {call}")

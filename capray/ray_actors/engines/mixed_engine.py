@@ -141,7 +141,7 @@ class MixedEngine:
         then: Then | None,
         sites: dict[int, Site],
         predictions: PredictionStore,
-    ) -> Generator[JobResult, None, None]:
+    ) -> Generator[JobResult]:
         from capray.ray_actors.engines.mixed_cross_check import run_in_tasks_and_on_actors
 
         with closing(self.get_fleets()) as fleets:

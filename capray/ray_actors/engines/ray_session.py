@@ -36,7 +36,7 @@ class RaySession:
         self.dashboard = dashboard
         self.show_status = show_status
         self.timed_out = False  # Whether Ray's start timed out, so that trials run locally.
-        self.runs: WeakSet[Generator[JobResult, None, None]] = WeakSet()
+        self.runs: WeakSet[Generator[JobResult]] = WeakSet()
         self.stored_rows: Sized | None = None  # The trials that the caller has stored so far.
         self.used_cluster = ""  # The address, once trials have gone to a running cluster.
         self.is_connected = False
@@ -64,7 +64,7 @@ class RaySession:
             verify_head_of_client()
 
     def follow_run(
-        self, run: Generator[JobResult, None, None], sites: dict[int, Site]
+        self, run: Generator[JobResult], sites: dict[int, Site]
     ) -> Iterator[tuple[JobResult, Site]]:
         """Yield each result of `run` together with the place where its job ran.
 

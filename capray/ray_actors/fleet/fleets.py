@@ -100,7 +100,7 @@ class Fleets:
         then: Then | None = None,
         sites: dict[int, Site] | None = None,
         show_status: Callable[[str], None] | None = None,
-    ) -> Generator[JobResult, None, None]:
+    ) -> Generator[JobResult]:
         """Run all `jobs`, and yield their results in the order in which they finish.
 
         See `FleetRun` for the arguments. Raises InputError if no fleet fits into memory, if a

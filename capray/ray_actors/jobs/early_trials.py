@@ -227,5 +227,5 @@ def _receive_results(read_end: Connection, received: SimpleQueue[ChildMessage]) 
         while True:
             received.put(read_end.recv())
     # The child has exited, perhaps in the middle of a message.
-    except (EOFError, OSError, UnpicklingError):
+    except EOFError, OSError, UnpicklingError:
         read_end.close()

@@ -244,7 +244,7 @@ class TaskRun:
         self.awaited_resources = ""
         try:
             answer = get_verified_result(call)
-        except (RayTaskError, RuntimeEnvSetupError):
+        except RayTaskError, RuntimeEnvSetupError:
             raise  # The task's code or its installation has failed, so a retry would not help.
         except MACHINE_DEATHS:
             yield from self._retry_or_fail_jobs_of_dead_machine(jobs)
@@ -327,7 +327,7 @@ def run_tasks(
     then: Then | None = None,
     sites: dict[int, Site] | None = None,
     show_status: Callable[[str], None] | None = None,
-) -> Generator[JobResult, None, None]:
+) -> Generator[JobResult]:
     """Run all `jobs` in Ray tasks, and yield each job when it finishes. See `TaskRun`."""
     with closing(TaskRun(jobs, in_flight, then, sites)) as run:
         yield from drive_runs_and_yield_finished_jobs(run, show_status=show_status)

@@ -96,7 +96,7 @@ class _Lines(NamedTuple):
     def at(self, places: Places, width: int) -> npt.NDArray[np.bytes_]:
         """Return the `width` bytes that start at each of the offsets `places`."""
         count = max(1, len(self.signs) - width + 1)
-        every = np.ndarray((count,), f"S{width}", self.signs, 0, (1,))
+        every: npt.NDArray[np.bytes_] = np.ndarray((count,), f"S{width}", self.signs, 0, (1,))
         return every[np.minimum(places, count - 1)]
 
 
@@ -130,7 +130,7 @@ def _map(line: bytes) -> dict[str, Any]:
     """
     try:
         ((_, body),) = forms(line.decode())
-    except (EdnError, ValueError):
+    except EdnError, ValueError:
         raise NeedsFullParser from None
     if body.__class__ is not dict or line.lstrip().startswith(b"["):
         raise NeedsFullParser
@@ -271,7 +271,7 @@ class _Values(dict[bytes, Any]):
         values = _json(cell, 1)
         try:
             (value,) = values or [form for _, form in forms(f"[{cell.decode()}]")]
-        except (EdnError, ValueError):
+        except EdnError, ValueError:
             raise NeedsFullParser from None
         if value.__class__ is not list:
             self[cell] = value

@@ -19,7 +19,7 @@ from __future__ import annotations
 import operator
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -42,7 +42,6 @@ KINDS = ("invoke", "ok", "fail", "info")
 _PLAIN_INTEGER = re.compile(r"0|-?[1-9][0-9]*")
 _NUMBERED = re.compile(r"([A-Za-z][A-Za-z_-]*)([0-9]{1,2})")
 _DAYS_NS = 1_000_000_000  # If all times are larger, they may be Unix times in another unit.
-T = TypeVar("T")
 
 
 class Events(NamedTuple):
@@ -139,7 +138,7 @@ def _events(table: ColumnTable, file: str, clock: str) -> Events:
     return Events(table, processes, kinds, begins, functions, at)
 
 
-def _map_distinct(meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
+def _map_distinct[T](meaning: Callable[[Any], T], cells: Sequence[Any]) -> list[T]:
     """Apply `meaning` to each cell, but only once for each distinct value if the cells are
     simple.
     """

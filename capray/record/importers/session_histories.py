@@ -26,12 +26,9 @@ from capray.record.record import Operation
 _PLUME_START = re.compile(r"\s*[rw]\( *-?\d")
 _PLUME_LINE = re.compile(r"([rw])\( *(-?\d{1,20}) *, *(-?\d{1,20}) *, *(\d{1,20}) *, *(-?\d+) *\)")
 _ABORTED = "-1"
-# The repeated groups are atomic, because Debian 12's Python 3.11.2 matches `(?:...)*+` wrongly.
-_JSON_START = re.compile(
-    r'\[\s*+(?>(?:\[\s*+\]\s*+,\s*+)*)\[\s*+\{\s*+"(?:events|committed|success)"'
-)
+_JSON_START = re.compile(r'\[\s*+(?:\[\s*+\]\s*+,\s*+)*+\[\s*+\{\s*+"(?:events|committed|success)"')
 _JSON_DATA = re.compile(r'"data"\s*+:\s*+' + _JSON_START.pattern)
-_TEXT_START = re.compile(r"(?>(?:\s++|//[^\n]*+|-++)*)\[\s*+[A-Za-z_]\w*+(?::=|==)")
+_TEXT_START = re.compile(r"(?:\s++|//[^\n]*+|-++)*+\[\s*+[A-Za-z_]\w*+(?::=|==)")
 _TEXT_TRANSACTION = re.compile(r"\s*+\[([^\[\]]*+)\](!?)")
 _TEXT_EVENT = re.compile(r"([A-Za-z_]\w*+)(?::=(\d{1,20})|==(\d{1,20}|\?))")
 _HEADER_CHARACTERS = 4000

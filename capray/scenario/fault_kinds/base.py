@@ -19,7 +19,7 @@ Two kinds of fault need further code:
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol
 
 import msgspec
 
@@ -28,7 +28,6 @@ from capray.replica import MINUTE, Replica, Stream, majority
 if TYPE_CHECKING:
     from capray.scenario.faults import Fault
 
-T = TypeVar("T")
 Regions = tuple[str, ...]
 Fields = dict[str, Any]  # Some fields of a `Fault`, as plain data.
 # The milestones of a stopped node for which a procedure can wait, and how a note names each.
@@ -176,7 +175,7 @@ class FaultSampler(NamedTuple):
     has_leader: bool
     processes: tuple[str, ...] = ()
 
-    def pick(self, values: Sequence[T]) -> T:
+    def pick[T](self, values: Sequence[T]) -> T:
         """Sample one of `values`."""
         return values[self.dice.below(len(values))]
 

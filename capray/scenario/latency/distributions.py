@@ -103,7 +103,7 @@ class Uniform(Distribution, frozen=True, tag="uniform"):
     high_us: float
 
     def survival(self, t: np.ndarray) -> np.ndarray:
-        return np.clip((self.high_us - t) / (self.high_us - self.low_us), 0.0, 1.0)
+        return ((self.high_us - t) / (self.high_us - self.low_us)).clip(0.0, 1.0)
 
     def survival_exact(self, t: int) -> Any:
         mp = _mp()
@@ -126,7 +126,7 @@ class Exponential(Distribution, frozen=True, tag="exponential"):
     mean_us: float
 
     def survival(self, t: np.ndarray) -> np.ndarray:
-        return np.exp(-t / self.mean_us)
+        return np.asarray(np.exp(-t / self.mean_us))
 
     def survival_exact(self, t: int) -> Any:
         mp = _mp()

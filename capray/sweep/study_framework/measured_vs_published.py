@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from textwrap import fill, wrap
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -26,8 +26,6 @@ from capray.sweep.study_framework.text_table import (
 )
 from capray.sweep.study_framework.trial_readings import as_reading, number_of, scale_reading
 
-T = TypeVar("T")
-Key = TypeVar("Key", bound=Hashable)
 FIRST = ("measure", "published", "simulated", "low", "high", "within")
 UNKNOWN_CAUSE = "The cause is not known."
 OPTIONAL_FIELDS = ("left_out", "expected_from", "undecided_because")  # Exported only if not empty.
@@ -262,7 +260,7 @@ def answer_from(
     return answer if accepted is None else with_verdict(answer, accepted)
 
 
-def group_by(rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
+def group_by[T, Key: Hashable](rows: Iterable[T], key: Callable[[T], Key]) -> dict[Key, list[T]]:
     """Group rows by `key`, and keep the groups in the order of their first rows."""
     groups: dict[Key, list[T]] = {}
     for row in rows:

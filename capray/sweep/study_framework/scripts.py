@@ -35,7 +35,7 @@ def is_script(path: Path) -> bool:
     """Return whether a file runs its experiment itself, instead of only defining `STUDY`."""
     try:
         nodes = list(ast.walk(ast.parse(path.read_bytes())))
-    except (SyntaxError, ValueError, OSError):  # Importing the file reports the error.
+    except SyntaxError, ValueError, OSError:  # Importing the file reports the error.
         return False
     imports = {it.asname or it.name: it.name for it in nodes if isinstance(it, ast.alias)}
     used = {imports.get(it.id, it.id) for it in nodes if isinstance(it, ast.Name)}

@@ -2,11 +2,10 @@
 
 Resumed sweeps, the option `--check` and the driver's check of a Ray cluster all use this.
 
-capray's metrics are exact on every platform, but a user's need not be. For example, `sum` rounds
-differently since Python 3.12, and logarithms depend on the CPU. A difference in the last digits of
-a custom metric is therefore accepted with a note, provided that nothing else differs. Rounding the
-stored values would not do, because it would change digests, and two close values can still round
-differently.
+capray's metrics are exact on every platform, but a user's need not be. For example, logarithms
+depend on the CPU. A difference in the last digits of a custom metric is therefore accepted with a
+note, provided that nothing else differs. Rounding the stored values would not do, because it would
+change digests, and two close values can still round differently.
 """
 
 from __future__ import annotations

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import tomli_w
+from support.command_line import run_cli
 
 from capray import InputError, Results
 from capray.record.stored_records import is_real
@@ -16,7 +17,6 @@ from capray.sweep.grid import sweep_from_dict, sweep_from_manifest
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command, scenario_of_row
 from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
-from tests.support.command_line import run_cli
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 ROOT = Path(__file__).parents[3]

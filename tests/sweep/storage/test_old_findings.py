@@ -4,8 +4,7 @@ import json
 from pathlib import Path
 
 import pytest
-
-from tests.support.command_line import run_cli
+from support.command_line import run_cli
 
 STORY = """
 policy = "redis"

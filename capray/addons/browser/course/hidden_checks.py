@@ -70,7 +70,7 @@ def generate_hidden_checks(
                     check = _availability_check(dice, nodes, faults, policy)
                 if not first_complaint(policy, check, claims):
                     checks.append(check)
-        except (InputError, UserCodeError):  # the exercise is not meant for such a story
+        except InputError, UserCodeError:  # the exercise is not meant for such a story
             continue
     return checks
 

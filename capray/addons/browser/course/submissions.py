@@ -143,7 +143,7 @@ def _unpack_code(fields: dict[str, str]) -> str:
         code = unpacker.decompress(base64.urlsafe_b64decode(packed + "=="), LONGEST)
         if unpacker.eof:
             return code.decode()
-    except (zlib.error, ValueError):
+    except zlib.error, ValueError:
         pass
     raise _UnreadableAnswer("The link is incomplete. Ask the student to copy the link again.")
 

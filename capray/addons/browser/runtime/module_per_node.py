@@ -18,14 +18,13 @@ from collections.abc import Mapping
 from copy import deepcopy
 from enum import Enum
 from types import CodeType
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from capray.replica import Message, Replica
 
 SHARE = "__share__"  # the decorator that `mark_classes` puts on every class
-T = TypeVar("T")
 
 
 def mark_classes(module: ast.Module) -> ast.Module:
@@ -104,7 +103,7 @@ def _copy_outgoing_data(policy: Any) -> None:
     policy.send, policy.send_all, policy.persist = send_copy, send_copies, persist_copy
 
 
-def _snapshot(value: T) -> T:
+def _snapshot[T](value: T) -> T:
     return value if _is_immutable(value) else deepcopy(value)
 
 

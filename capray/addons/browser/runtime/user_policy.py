@@ -51,7 +51,7 @@ def guard_user_code() -> Iterator[None]:
     try:
         with warnings.catch_warnings(record=True):
             yield
-    except (UserCodeError, InputError):
+    except UserCodeError, InputError:
         raise
     except EndlessLoop as stopped:
         raise UserCodeError(str(stopped), stopped.line) from None

@@ -12,7 +12,7 @@ import math
 import zlib
 from collections.abc import Sequence
 from enum import Enum, auto
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from capray.addons.builtin_studies.differential.timeouts import failover_timeout_us
 from capray.addons.builtin_studies.policy_presets import AS_MEASURED
@@ -22,7 +22,6 @@ from capray.scenario.scenario import from_dict
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.study_framework.measured_vs_published import group_by
 
-T = TypeVar("T")
 NODES = 3
 FIRST_FAULT_S, LAST_FAULT_S = 4, 16
 FAULT_DURATIONS_S = (2, 4, 7, 10, 14)
@@ -139,7 +138,7 @@ class _TimedFault(NamedTuple):
     for_s: int
 
 
-def _pick(stream: Stream, choices: Sequence[T]) -> T:
+def _pick[T](stream: Stream, choices: Sequence[T]) -> T:
     return choices[stream.below(len(choices))]
 
 

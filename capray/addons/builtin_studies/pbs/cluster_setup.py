@@ -142,7 +142,7 @@ def link_of(setup: Setup) -> Link:
 def _mean_us(fit: str) -> int:
     try:
         mean_us = round(float(fit.removeprefix("exp-")) * 1_000)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         mean_us = 0
     if not 1 <= mean_us <= 1_000_000:
         raise invalid_value("fit", fit, "exp-M with M from 0.001 to 1000 ms")

@@ -324,7 +324,7 @@ def _is_possible(policy: str, key: Key, text: str, has_sign: bool) -> bool:
         return has_sign and (key.usual is None or text.isdecimal() == key.usual.isdecimal())
     try:
         convert_value(policy, key.lines, text)
-    except (UnreadableValue, UnmodelledValue):
+    except UnreadableValue, UnmodelledValue:
         return False
     return True
 

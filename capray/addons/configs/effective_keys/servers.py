@@ -299,7 +299,7 @@ def meaning_of(policy: str, keys: Sequence[ConfigKey], given: str | None) -> str
         text = spell(keys[0], given) if spell else given
         setting, value = convert_value(policy, keys, text or "")
         is_default = settings_of(load(policy), {setting: value}) == settings_of(load(policy), {})
-    except (UnreadableValue, UnmodelledValue, InputError):
+    except UnreadableValue, UnmodelledValue, InputError:
         return given
     # A key that refines a switch has the default that the switch alone selects.
     switch = keys_by_name(policy).get(normalize(keys[0].line.needs), [])

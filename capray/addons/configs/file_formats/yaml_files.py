@@ -8,7 +8,7 @@ Compose's `!reset` do no harm. Aliases are expanded by this module, within the l
 from __future__ import annotations
 
 import re
-from typing import Any, TypeAlias
+from typing import Any
 
 import yaml
 
@@ -16,7 +16,7 @@ from capray.addons.configs.entries import blank_out_templates
 from capray.addons.configs.file_formats.loader import Loader
 from capray.common.nesting import MAX_DEPTH
 
-Tree: TypeAlias = "str | list[Tree] | dict[str, Tree]"
+type Tree = str | list[Tree] | dict[str, Tree]
 _SAFE_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 REPLACES = "\0"  # A key with this prefix marks a key that replaces its value in earlier files.
 _NESTED_KEY = re.compile(r"(?m)^[\w.-]+:[ \t]*\n(?:[ \t]*(?:#.*)?\n){0,50}[ \t]+[\w-]")

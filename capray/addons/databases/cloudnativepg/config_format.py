@@ -139,7 +139,7 @@ def _is_enabled(pinger: Cursor) -> str:
     """Return the field `enabled` of an annotation that holds JSON, as `true` or `false`."""
     try:
         enabled = json.loads(pinger.text)["enabled"]
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         enabled = None
     if not isinstance(enabled, bool):
         raise pinger.loader.refusal(f'{pinger.key} must hold JSON such as {{"enabled": true}}')

@@ -411,7 +411,7 @@ def _check_old_minimum_isr(draft: Draft) -> None:
     try:
         minimum = int(given.get("min_insync_replicas", 1))
         factor = int(given["default_replication_factor"])
-    except (KeyError, ValueError):  # The scenario's validation reports a malformed --set.
+    except KeyError, ValueError:  # The scenario's validation reports a malformed --set.
         return
     is_old = draft.is_older_than(7 if _is_confluent(draft) else 3, 7)
     has_version = draft.version or any(_LATEST_IMAGE.search(s.image) for s in draft.sections)

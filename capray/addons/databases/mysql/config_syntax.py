@@ -107,7 +107,7 @@ def _persisted_variables(text: str) -> list[Entry]:
 
     try:
         return variables(msgspec.json.decode(text))
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         return []
 
 

@@ -61,7 +61,7 @@ async def request_switchover(
             with closing(writer):
                 writer.write(f"{source} {to}\n".encode())
                 why = (await reader.readuntil()).decode().strip()
-    except (OSError, EOFError):
+    except OSError, EOFError:
         why = no_response
     if why:
         raise RuntimeError(why)

@@ -74,10 +74,10 @@ plays step by step, and says what helps.</p>
 Jepsen's EDN. capray says whether one copy could have given those answers, and if not, which.</p>
 <pre>capray check history.csv --figure why.html</pre>
 <h2 id="install">Install capray</h2>
-<p>You need Python 3.11 to 3.14, git, and Linux or another Unix. capray is not on PyPI, so clone
+<p>You need Python 3.14, git, and Linux or another Unix. capray is not on PyPI, so clone
 its git repository and run these commands in the clone. The last command compares nine databases
 and writes a report.</p>
-<pre>python3 -m venv .venv
+<pre>python3.14 -m venv .venv
 source .venv/bin/activate
 pip install -c constraints.txt -e .
 capray sweep</pre></main>

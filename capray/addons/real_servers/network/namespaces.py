@@ -8,7 +8,6 @@ thread, so there is no named namespace that could be left behind.
 
 from __future__ import annotations
 
-import ctypes
 import os
 import socket
 import struct
@@ -16,38 +15,28 @@ import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import TypeVar
 
 from capray.addons.real_servers import unix
 
-Result = TypeVar("Result")
 DEVICE = "eth0"  # The name of each node's network interface.
-# These constants are from <linux/sched.h>, <linux/sockios.h> and <linux/if.h>.
-CLONE_NEWNET = 0x40000000
+# These constants are from <linux/sockios.h> and <linux/if.h>.
 SIOCSIFFLAGS, SIOCSIFADDR, SIOCSIFNETMASK = 0x8914, 0x8916, 0x891C
 IFF_UP = 1
 
 
-def _call_libc(function: str, *arguments: int) -> None:
-    # `os.unshare` and `os.setns` need Python 3.12.
-    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments):
-        number = ctypes.get_errno()
-        raise OSError(number, f"{function}: {os.strerror(number)}")
-
-
 def enter_new_network() -> int:
     """Move the calling thread into a new network namespace, and return the thread's ID."""
-    _call_libc("unshare", CLONE_NEWNET)
+    unix.unshare(unix.CLONE_NEWNET)
     bring_up("lo", "127.0.0.1")
     return threading.get_native_id()
 
 
-def call_in_network_of(thread_id: int, function: Callable[[], Result]) -> Result:
+def call_in_network_of[Result](thread_id: int, function: Callable[[], Result]) -> Result:
     """Call `function` in a temporary thread that has joined another thread's network namespace."""
 
     def join_and_call() -> Result:
         with open(f"/proc/{thread_id}/ns/net", "rb") as namespace:
-            _call_libc("setns", namespace.fileno(), CLONE_NEWNET)
+            unix.setns(namespace, unix.CLONE_NEWNET)
         return function()
 
     with ThreadPoolExecutor(1) as temporary_thread:

@@ -17,7 +17,6 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from capray.addons.real_servers import unix
 from capray.addons.real_servers.database import address_of
@@ -28,7 +27,6 @@ from capray.scenario.latency.distributions import inverse_cdf_table
 from capray.scenario.partition_shapes import Pairs
 from capray.scenario.scenario import Scenario
 
-Result = TypeVar("Result")
 DirectedLink = tuple[int, int]
 TUNSETIFF, IFF_TUN, IFF_NO_PI = 0x400454CA, 0x0001, 0x1000  # These are from <linux/if_tun.h>.
 LAST_BYTE_OF_DESTINATION = 19  # This is an offset in the IPv4 header.
@@ -143,7 +141,7 @@ class Relay:
         """Remove a rule, and return the numbers of packets that it dropped, delayed or copied."""
         return dict(self._call(lambda: self.path.rules.pop(rule)).counts)
 
-    def _call(self, function: Callable[[], Result]) -> Result:
+    def _call[Result](self, function: Callable[[], Result]) -> Result:
         """Call `function` in the relay's thread, so that the relay's state needs no lock."""
 
         async def call() -> Result:

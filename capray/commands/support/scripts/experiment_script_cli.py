@@ -145,7 +145,8 @@ class Parser(argparse.ArgumentParser):
             if self._expand(flag) in self._flags():
                 continue
             self.axes = {**self.axes, axis: fixed.get(axis, "")}
-            taken = _declare_like_sweep(axis) | {"dest": destination_of(axis), "default": None}
+            taken = _declare_like_sweep(axis)
+            taken.update(dest=destination_of(axis), default=None)
             if axis in AXES:
                 taken |= {"nargs": "+", "action": "extend"}
                 taken["metavar"] = taken["metavar"].removesuffix(",...")

@@ -461,7 +461,7 @@ def model_named(name: str) -> Model:
         raise invalid_value("model", name, accepts)
     try:
         model = getattr(import_named_module(module), attribute)
-    except (ImportError, AttributeError, ValueError):
+    except ImportError, AttributeError, ValueError:
         raise invalid_value("model", name, accepts) from None
     if not isinstance(model, Model):
         raise invalid_value("model", name, accepts)

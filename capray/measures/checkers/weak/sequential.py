@@ -102,7 +102,7 @@ def check_sequential(
                     "order of writes",
                 )
                 return verdict
-        except (NotDistinct, MemoryError):
+        except NotDistinct, MemoryError:
             saturated = None
     search = _Search(ops, model, initial, saturated)
     verdict.status, verdict.algorithm = search.run(budget - verdict.states), "search"  # type: ignore[assignment]

@@ -52,7 +52,7 @@ class Sql(NamedTuple):
     alone: bool = False
 
 
-Program = Generator[Sql | str, list[int], None]
+Program = Generator[Sql | str, list[int]]
 
 
 def pay(order: TransactionRequest, how: ApplicationSettings) -> Program:

@@ -10,14 +10,11 @@ Sources: heapam.c, README.tuplock and deadlock.c of PostgreSQL 15.
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import Generic, TypeVar
 
 from capray.replica import Stream
 
-Who = TypeVar("Who", bound=Hashable)
 
-
-class Locks(Generic[Who]):
+class Locks[Who: Hashable]:
     """The holder of each row lock, and the sessions that wait for it."""
 
     def __init__(self, stream: Stream) -> None:
