@@ -18,6 +18,7 @@ from typing import Any
 import msgspec
 
 from capray.commands.terminal.wrap_and_progress import print_wrapped
+from capray.common.deferred_annotations import expanded_fields
 from capray.errors import show_us
 from capray.policies import POLICIES, entry_point_policies, load
 from capray.replica.messages import Settings
@@ -30,7 +31,7 @@ def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
     `meaning`.
     """
     rows, lines, defaults = [], _meanings(policy.Settings), policy.Settings()
-    for field in msgspec.structs.fields(policy.Settings):
+    for field in expanded_fields(policy.Settings):
         name, default, kind = field.name, getattr(defaults, field.name), field.type
         described: Sequence[Any] = ()
         if typing.get_origin(kind) is typing.Annotated:

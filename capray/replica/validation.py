@@ -12,12 +12,13 @@ import ast
 from collections.abc import Callable, Iterator
 from difflib import get_close_matches
 from functools import cache
-from inspect import getattr_static, getsource, isfunction, signature
+from inspect import getattr_static, getsource, isfunction
 from textwrap import dedent
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 import msgspec
 
+from capray.common.deferred_annotations import expanded_fields, parameters_of
 from capray.errors import NOT_ACCEPTED, InputError, extract_violated_bound, warn_input
 from capray.replica.messages import Message, Notice, Settings
 from capray.replica.replica import Replica
@@ -72,7 +73,7 @@ def require_declared_message(policy: str, messages: tuple[type[Message], ...], w
 @cache
 def takes_connection_name(policy: Any, handler: str) -> bool:
     """Return whether a policy's `on_connected` or `on_disconnected` has a `name` parameter."""
-    return len(signature(getattr(policy, handler)).parameters) > 2
+    return len(parameters_of(getattr(policy, handler))) > 2
 
 
 def call_connection_handler(handler: Callable[..., None], peer: int, name: str) -> None:
@@ -149,7 +150,7 @@ def _instance_method(policy: type) -> str:
     """Return an error message if a required classmethod is an instance method, or else ""."""
     for name in OF_SETTINGS:
         method = getattr_static(policy, name, None)
-        if isfunction(method) and next(iter(signature(method).parameters), "") == "self":
+        if isfunction(method) and next(iter(parameters_of(method)), "") == "self":
             return f"{name} must be a @classmethod, because it is called before any replica exists"
     return ""
 
@@ -249,7 +250,7 @@ def _settings_problem(settings: Any) -> str:
         takes = "a subclass of capray.replica.Settings"
         return f"Settings: {settings!r} {NOT_ACCEPTED}; it takes {takes}"
     try:
-        fields = msgspec.structs.fields(settings)
+        fields = expanded_fields(settings)
     except (TypeError, NameError) as error:
         takes = "types such as int, bool, float, str, Literal[...]"
         return f"Settings: its annotations cannot be read ({error}); it takes {takes}"

@@ -14,6 +14,7 @@ from typing import Annotated, Any, cast, get_args, get_origin
 import msgspec
 
 from capray.common.bare_durations import require_unit
+from capray.common.deferred_annotations import expanded_fields
 from capray.errors import (
     ONE_OF,
     InputError,
@@ -38,7 +39,7 @@ BOOLEANS = {"on": True, "yes": True, "off": False, "no": False}
 @lru_cache(maxsize=256)
 def fields_of(struct: type[msgspec.Struct]) -> dict[str, Any]:
     """Return a struct's fields by name. The result is cached because msgspec needs milliseconds."""
-    return {field.name: field for field in msgspec.structs.fields(struct)}
+    return {field.name: field for field in expanded_fields(struct)}
 
 
 def is_declared_once(struct: type[msgspec.Struct], name: str) -> bool:

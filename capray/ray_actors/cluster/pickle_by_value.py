@@ -12,12 +12,12 @@ from __future__ import annotations
 import copyreg
 import pickle
 import sys
+from annotationlib import Format, get_annotations
 from collections.abc import Mapping
 from functools import cache, lru_cache, partial
-from inspect import get_annotations
 from io import BytesIO
-from types import FunctionType, ModuleType
-from typing import Any, Final, get_type_hints
+from types import FunctionType
+from typing import Any, Final, TypeAliasType, get_type_hints
 
 import msgspec
 
@@ -199,14 +199,14 @@ def _note_modules_sent_by_value(modules: set[str]) -> None:
         )
 
 
-def _can_workers_import(struct: type) -> bool:
-    """Return whether a worker finds the class `struct` under its module and name."""
-    found: ModuleType | type | None = sys.modules.get(struct.__module__)
-    if struct.__module__ not in _delivery.modules:
-        return not is_user_module(sys.modules.get(struct.__module__))
-    for part in struct.__qualname__.split("."):
+def _can_workers_import(kind: Any, name: str) -> bool:
+    """Return whether a worker finds a class or a type alias in its module under the dotted `name`."""
+    found = sys.modules.get(kind.__module__)
+    if kind.__module__ not in _delivery.modules:
+        return not is_user_module(found)
+    for part in name.split("."):
         found = getattr(found, part, None)
-    return found is struct
+    return found is kind
 
 
 @cache
@@ -220,11 +220,19 @@ def _struct_pickler_class() -> Any:
         def reducer_override(self, obj: Any) -> Any:
             if isinstance(obj, (type, FunctionType)):
                 self.modules_seen.add(obj.__module__)
-            if isinstance(obj, STRUCT) and not _can_workers_import(obj):
+            if isinstance(obj, STRUCT) and not _can_workers_import(obj, obj.__qualname__):
                 return _reduce_struct_class(obj)
+            if isinstance(obj, TypeAliasType) and not _can_workers_import(obj, obj.__name__):
+                make = partial(TypeAliasType, type_params=obj.__type_params__)
+                return make, (obj.__name__, obj.__value__)
             if isinstance(obj, msgspec.Meta):
                 constraints = {name: getattr(obj, name) for name in dir(obj) if name[0] != "_"}
                 return partial(msgspec.Meta, **constraints), ()
+            if isinstance(obj, FunctionType):
+                try:
+                    get_annotations(obj)  # cloudpickle evaluates them.
+                except NameError:  # A type is imported only for a type checker.
+                    obj.__annotations__ = get_annotations(obj, format=Format.STRING)
             return super().reducer_override(obj)
 
     return Pickler

@@ -11,7 +11,7 @@ import sys
 from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from inspect import Parameter, signature
+from inspect import Parameter
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +21,7 @@ from capray.commands.support.options import drop_unset_options
 from capray.commands.support.sweeps.sweep_axes import parse_durations, parse_sizes, split_at_commas
 from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
 from capray.commands.support.sweeps.sweep_settings import replaces_own_setting
+from capray.common.deferred_annotations import parameters_of
 from capray.errors import InputError, refused_because, warn_input
 from capray.experiments import PLACES
 from capray.replica.user_modules import MAIN
@@ -100,7 +101,7 @@ def _split_unless_label(texts: Sequence[str], build_stock: Callable[[], Sweep]) 
 
 def received_by(function: Callable[..., Any], values: AxisValues) -> AxisValues:
     """Return the values for which `function` has a keyword-only parameter."""
-    parameters = signature(function).parameters.values() if values else ()
+    parameters = parameters_of(function).values() if values else ()
     names = {it.name for it in parameters if it.kind is Parameter.KEYWORD_ONLY}
     return {axis: values[axis] for axis in values if axis in names}
 
