@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from unittest.mock import patch
 
 import ray
 from ray.autoscaler.v2.sdk import get_cluster_status
@@ -73,7 +74,9 @@ class Lab:
         ray.init(address=self.address, log_to_driver=False, logging_level="ERROR")
 
     def add_machine(self, cpus, memory=4_000_000_000):
-        return self.cluster.add_node(num_cpus=cpus, memory=memory, **OBJECT_STORE)
+        # Ray numbers the raylets' sockets up to this limit, which is otherwise 20.
+        with patch("tempfile.TMP_MAX", 1000):
+            return self.cluster.add_node(num_cpus=cpus, memory=memory, **OBJECT_STORE)
 
     def kill_machine(self, machine):
         self.cluster.remove_node(machine, allow_graceful=False)
