@@ -288,7 +288,8 @@ class UnitRequests(NamedTuple):
             return False
         earlier = failed[ops.due[failed] < last_success_us]
         for node in set(ops.node[trailing[~is_brief]].tolist()):
-            failed_us = ops.due[earlier[ops.node[earlier] == node]].max(initial=-1)
-            if failed_us < ops.due[good[ops.node[good] == node]].max(initial=last_fault_us):
+            own_failed: Times = earlier[ops.node[earlier] == node]
+            own_good: Times = good[ops.node[good] == node]
+            if ops.due[own_failed].max(initial=-1) < ops.due[own_good].max(initial=last_fault_us):
                 return False
         return True
