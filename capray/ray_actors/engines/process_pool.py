@@ -6,6 +6,7 @@ first round of trials takes to run.
 
 from __future__ import annotations
 
+import multiprocessing
 import pickle
 import signal
 from collections.abc import Iterator, Sequence
@@ -43,7 +44,9 @@ def open_process_pool(most_workers: int) -> Iterator[ProcessPoolExecutor]:
     Leaving the block cancels the work that has not begun. Raises TrialsFailed if a worker dies.
     """
     workers = max(1, min(most_workers, most_pool_workers()))
-    with ProcessPoolExecutor(workers, initializer=_initialize_worker) as pool:
+    # Python's default, a fork server, would import capray and run the user's script again.
+    context = multiprocessing.get_context("fork" if may_fork() else "spawn")
+    with ProcessPoolExecutor(workers, context, _initialize_worker) as pool:
         try:
             yield pool
         except BrokenProcessPool:

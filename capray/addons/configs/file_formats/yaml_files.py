@@ -47,6 +47,8 @@ def load_documents(text: str, loader: Loader) -> list[Tree]:
                 loader.count_item(depth)
         return [_expand(node, loader, 0) for node in yaml.compose_all(text, _SAFE_LOADER)]
     except yaml.YAMLError as error:
+        if getattr(error, "problem", "") == "exceeded maximum nesting depth":
+            loader.count_item(MAX_DEPTH + 1)  # The scanner reads ahead, and has a limit of its own.
         # PyYAML's own message quotes the line, which may hold a password.
         line = getattr(getattr(error, "problem_mark", None), "line", 0) + 1
     raise InvalidYaml(line)
