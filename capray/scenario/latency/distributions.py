@@ -103,7 +103,7 @@ class Uniform(Distribution, frozen=True, tag="uniform"):
     high_us: float
 
     def survival(self, t: np.ndarray) -> np.ndarray:
-        return ((self.high_us - t) / (self.high_us - self.low_us)).clip(0.0, 1.0)
+        return np.asarray(np.clip((self.high_us - t) / (self.high_us - self.low_us), 0.0, 1.0))
 
     def survival_exact(self, t: int) -> Any:
         mp = _mp()

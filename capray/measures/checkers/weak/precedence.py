@@ -223,7 +223,7 @@ class Precedence:
             for pred in self._into(e):
                 np.maximum(row, past[pred], out=row)
                 c = self.chain[pred]
-                row[c] = max(row.item(c), self.place[pred])
+                row[c] = max(int(row[c]), self.place[pred])
             for follower in after[e]:
                 waits[follower] -= 1
                 if not waits[follower]:
