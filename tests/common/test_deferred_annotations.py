@@ -7,6 +7,7 @@ import pytest
 from support.command_line import run_cli
 
 from capray import simulate
+from capray.common.deferred_annotations import parameters_of
 from capray.ray_actors.cluster.pickle_by_value import pickle_user_definition
 from capray.scenario.scenario import from_dict
 
@@ -69,3 +70,8 @@ def test_the_policy_reaches_a_worker_that_cannot_import_it(policy, tmp_path):
     (tmp_path / "lazily_typed.py").unlink()
     code = "import pickle, sys; print(pickle.load(sys.stdin.buffer).Settings().mode)"
     assert subprocess.check_output([sys.executable, "-c", code], input=sent).strip() == b"fast"
+
+
+def test_the_parameters_are_read_although_their_type_is_not_imported(policy):
+    handler = __import__("lazily_typed").Mine.on_request
+    assert list(parameters_of(handler)) == ["self", "request"]

@@ -19,7 +19,7 @@ SHARED_FILES = {
     for block in code_blocks(ROOT / "docs" / page)
     if block.file
 }
-_PROGRAMS = ("capray", "python", "python3.14", "pip", "ray", "uv")
+_PROGRAMS = ("capray", "python", "python3", "python3.14", "pip", "ray", "uv")
 _STAND_IN = """#!/bin/sh
 printf '%s\\0' "$PYTHONPATH" "${0##*/}" "$@" >> "$CALLS"
 printf '\\036' >> "$CALLS"
