@@ -1,7 +1,5 @@
 """Run the command line as `python -m capray`."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

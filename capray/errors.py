@@ -8,8 +8,6 @@ Messages name the options of the command line. Inside a Python call, `spell_opti
 those options with the call's arguments.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -14,8 +14,6 @@ other settings or faults, use `capray sweep --policy kafka`, or edit a copy of k
     python experiments/kafka_cuts.py --only leader_30 links_60 --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable
 from typing import Any

@@ -23,8 +23,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/ladder.py --policy "etcd lease reads" etcd --fault "leader alone" none --seeds 20 --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Any

@@ -17,8 +17,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/locks.py --durations 30s --json
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType

@@ -17,8 +17,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/members.py --policy etcd "etcd, unchecked" --json
 """
 
-from __future__ import annotations
-
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
 from itertools import product

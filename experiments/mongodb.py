@@ -14,8 +14,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/mongodb.py --only ours --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from itertools import product

@@ -22,8 +22,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/pacelc.py --policy etcd "etcd lease reads" --delay 1ms 10ms 50ms --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Any

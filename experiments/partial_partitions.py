@@ -15,8 +15,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/partial_partitions.py --policy Raft ZooKeeper --shape quorum-loss --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 

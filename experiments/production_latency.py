@@ -13,8 +13,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/production_latency.py --links ymmr wan --scale ci
 """
 
-from __future__ import annotations
-
 import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence

@@ -38,8 +38,6 @@ To adapt a copy, edit the constants at its top. Only the scenario above is compa
     python experiments/raft_elections.py --range 150-300 --splits 0.05 0.3 --nodes 7
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from typing import Any
 

@@ -39,8 +39,6 @@ To adapt a copy, edit the constants at its top.
     python experiments/real_servers.py --system etcd --variant leader_cut --durations 20s --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from typing import Any

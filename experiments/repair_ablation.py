@@ -18,8 +18,6 @@ weekly. To adapt a copy, edit the constants at its top.
     python experiments/repair_ablation.py --scale ci --engine local
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from itertools import product

@@ -15,8 +15,6 @@ it into `SETTINGS` in a copy of this script. Changed trials are not compared wit
     python experiments/transactions.py --seeds 16 --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from typing import Any
 

@@ -31,8 +31,6 @@ follows the rule of docs/validation.md, which needs `--seeds 16` to show a diffe
     python experiments/zookeeper_minority.py --tick-time 1s 2s --sync-limit 5 --json
 """
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
 from itertools import product

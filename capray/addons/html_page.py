@@ -1,7 +1,5 @@
 """The skeleton and the styles of the self-contained pages, such as those of `capray choose`."""
 
-from __future__ import annotations
-
 from html import escape
 
 from capray.common import theme

@@ -10,8 +10,6 @@ CI check. For the same reason, the verdict is unknown and the exit code is 1 if 
 only because no read succeeded. With `--json`, such a history also has the field `vacuous`.
 """
 
-from __future__ import annotations
-
 import gc
 import json as json_module
 import re

@@ -1,7 +1,5 @@
 """The command line of experiments/differential.py, which validates models on random schedules."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

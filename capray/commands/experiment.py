@@ -4,8 +4,6 @@ A script runs as it does under `python`. A file that only defines `STUDY` is imp
 `support/scripts/script_runner.py` then runs its study.
 """
 
-from __future__ import annotations
-
 import ast
 import runpy
 import sys

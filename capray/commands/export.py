@@ -5,8 +5,6 @@ against the stored row. The file formats are implemented in capray.record.histor
 capray.record.shiviz.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

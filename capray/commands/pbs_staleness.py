@@ -1,7 +1,5 @@
 """The command line of experiments/pbs_staleness.py, which runs batches instead of a sweep."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The descriptions of settings are parsed from the docstring of each policy's `Settings` class.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import json

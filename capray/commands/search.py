@@ -3,8 +3,6 @@
 `capray.addons.searching` generates, checks and minimizes the schedules.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import time

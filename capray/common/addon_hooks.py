@@ -4,8 +4,6 @@ The core imports no add-on, so it names the function or class that it needs, and
 only when a user asks for its work.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from pkgutil import resolve_name
 from typing import Any

@@ -12,8 +12,6 @@ results. `replace_generated_file` and `clear_links` therefore act on the link it
 In a results directory, a file with such a name may be the user's, which `written_files.py` keeps.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

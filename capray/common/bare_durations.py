@@ -1,7 +1,5 @@
 """Refuse a short duration that has no unit, because the user hardly meant microseconds."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

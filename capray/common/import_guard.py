@@ -10,8 +10,6 @@ folders that capray itself adds to the path, because a stored `kaleido.py` would
 as capray looks for that optional package.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

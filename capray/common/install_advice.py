@@ -6,8 +6,6 @@ form, `pip install 'capray[png]'`, would look for capray in the package index if
 interpreter, and capray is not published there.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -3,8 +3,6 @@
 Parsers and checkers are recursive, so much deeper input would exceed Python's recursion limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

@@ -3,8 +3,6 @@
 An absolute path usually contains the user's name, and results are committed and passed on.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

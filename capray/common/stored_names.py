@@ -6,8 +6,6 @@ one. `sweep/storage/stored_columns.py` applies the table of metrics to rows. The
 that package, because the reader of stories may not import it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -9,8 +9,6 @@ of cgroups are described in the kernel's `Documentation/admin-guide/`, in `cgrou
 The module imports only the standard library when it loads, because it also runs in a browser.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import re

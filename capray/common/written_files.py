@@ -10,8 +10,6 @@ or if the live report's process writes at the same time. A directory from an ear
 ledger, and its usual files count as capray's.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

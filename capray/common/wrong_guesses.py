@@ -3,8 +3,6 @@
 A guess always fails, so each thing keeps one name. Only the message of the usual error changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 

@@ -4,8 +4,6 @@ A name belongs to a metric only if it has one of the forms in `Definition.column
 such as `latency_max_us` is therefore not mistaken for the built-in metric `latency`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -5,8 +5,6 @@ The reading of one metric (see capray.measures.readings) is not always enough. F
 condition is unconfirmed, which can depend on the condition's limit.
 """
 
-from __future__ import annotations
-
 import math
 
 from capray.measures.measure import definition_of

@@ -6,8 +6,6 @@ of a released version, add an entry with the next revision number to `CORRECTION
 Keep `applies` narrow, because it also decides which stored trials a resumed sweep reruns and replaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from typing import Any, NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ A built-in metric says both in its `Definition`. A custom metric `NAME` can decl
 a Boolean column `NAME_higher_is_worse`, so that the declaration is stored with the results.
 """
 
-from __future__ import annotations
-
 from capray.measures.definition import Direction
 from capray.measures.measure import DEFINITIONS, definition_of, parse_column
 from capray.measures.readings import Metrics, is_flag_of_bound, timed_metric_of

@@ -5,8 +5,6 @@ from `findings_of`, and may say "no anomaly" or "consistent" only if there are n
 follow from the `kind` in each metric's definition, so a new metric needs no code here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Literal, NamedTuple

@@ -5,8 +5,6 @@ has the name that the user gave it. Otherwise it is the minority or the majority
 its nodes. The names in result columns, such as `n0n1`, are only for storage (see `inputs/phases.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import groupby
 

@@ -5,8 +5,6 @@ such as `unsettled_loss`. It stores those flags together in the column `STORED_D
 cannot collide with its own columns. No digest covers that column.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -6,8 +6,6 @@ An expectation is a short sentence about a trial, such as `linearizable`, `A lea
 verdict satisfies neither `linearizable` nor `not linearizable`.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import operator

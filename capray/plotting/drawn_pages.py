@@ -5,8 +5,6 @@ the pages, the files from which they were rendered, and capray's code. If any of
 has changed, the ledger lacks the new digest, and the pages are rendered again.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 from importlib.metadata import version

@@ -1,7 +1,5 @@
 """The names under which figures and messages show a policy or a configuration."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

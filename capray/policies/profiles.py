@@ -4,8 +4,6 @@ A built-in policy has the class `Profile` in the module `profile.py` of its fold
 without the model. Any other policy names its profile in `Replica.database_profile`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache, lru_cache
 

@@ -9,8 +9,6 @@ These servers are not a replicated database, so the table of policies does not l
 `policy = "capray.policies.redlock:Servers"` with clients whose library is `redlock`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.common.expiring_keys import apply_lock_request

@@ -5,8 +5,6 @@ link between them, a call from one to the other hangs for minutes, and looks lik
 the network actor tries to connect to the other machines whenever its node actors are silent.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from typing import Any, Final

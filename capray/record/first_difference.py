@@ -4,8 +4,6 @@ Two runs of a trial must give equal records on every engine and machine. If they
 say nothing about the cause, whereas the first operation that differs says when and where to look.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import zip_longest
 from typing import Any

@@ -1,7 +1,5 @@
 """A history that carries the initial value of its file format from `read_history` to `check`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.record.record import Operation

@@ -1,7 +1,5 @@
 """Turn each write whose TTL outlasts a history into a plain write, which every check understands."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

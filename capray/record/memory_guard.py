@@ -1,7 +1,5 @@
 """Estimate from a history's text whether it fits into memory, before the text is parsed."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -5,8 +5,6 @@ It has the operations of simulated clients, and those of the common data types i
 histories. An operation that is not listed counts as an update with an unknown effect.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 from typing import Any, NamedTuple
 

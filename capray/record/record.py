@@ -7,8 +7,6 @@ Sources: operations follow Jepsen's histories (invoke, ok, fail, info). docs/mea
 how the metrics use the versions.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from typing import Any, Literal

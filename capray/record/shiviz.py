@@ -12,8 +12,6 @@ Sources: Beschastnikh et al., "Debugging distributed systems", CACM 2016 (bestch
 vector clocks by Fidge 1988 and Mattern 1989.
 """
 
-from __future__ import annotations
-
 import json
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ real trial cannot be reproduced, so its whole record goes to `records/DIGEST.jso
 busy, the row of the earlier attempt moves to `disturbed.jsonl`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A fault that the policy carries out, such as an operator's command or one process's crash."""
 
-from __future__ import annotations
-
 import msgspec
 
 FIRST_PROCESS = "*"  # Stands for the first of a policy's `process_names` in `World.act`.

@@ -5,8 +5,6 @@ mypyc checks annotations at run time, so it would reject a numpy integer as an `
 accepts any object for these aliases. The receiver converts the value. mypy still sees exact types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import index
 

@@ -3,8 +3,6 @@
 The simulator passes a `Change` to `Replica.on_change` when a membership fault begins.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 

@@ -4,8 +4,6 @@ All of these are msgspec structs, so they are typed, validated and can be encode
 when they travel between Ray actors. `replica.py` has the class that handles them.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, Final

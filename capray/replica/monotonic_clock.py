@@ -5,8 +5,6 @@ or by NTP. The monotonic clock (CLOCK_MONOTONIC, `Replica.elapsed`) is never set
 oscillator, so both drift. `capray/simulation/nodes/machine.py` simulates the drift and the jumps.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 MS: Final = 1_000  # All times are in microseconds.

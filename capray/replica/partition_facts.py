@@ -3,8 +3,6 @@
 The report shows the explanation below the configuration's name, so it has at most 52 characters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The values with which a policy describes its recovery from a fault."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -5,8 +5,6 @@ or stale reads. Failure detection timeouts have no safer direction, because a lo
 fewer elections but longer outages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capray.errors import duration_us

@@ -5,8 +5,6 @@ in turn, and skip a site that is full. The first nodes are therefore always in d
 the layouts `2` and `(3, 3)` place six nodes in the same way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from functools import lru_cache
 

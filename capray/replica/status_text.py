@@ -4,8 +4,6 @@ A replica describes only its own state. For example, it says which peers it is w
 cannot know whether a network partition will prevent their responses.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 

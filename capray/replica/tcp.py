@@ -29,8 +29,6 @@ Sources:
   In a longer partition, the last retransmission came after 54 s.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capray.replica.random_streams import Stream

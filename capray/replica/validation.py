@@ -6,8 +6,6 @@ missing from `MESSAGES` can only be detected when it is sent, so the sending nod
 `require_declared_message` on every engine.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Callable, Iterator
 from difflib import get_close_matches

@@ -5,8 +5,6 @@ does, `partition_shapes.py` parses partitions, and `fault_triggers.py` lists the
 start a fault.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, cast

@@ -16,8 +16,6 @@ Sources of the presets:
   measured, with a median of 2 ms and a p99 of 20 ms. The lognormal shapes are assumptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Literal
 

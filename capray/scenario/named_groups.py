@@ -4,8 +4,6 @@ Scenario files and `capray.Cluster` accept groups as a table or as a list of lis
 such as `eu=0,1|us=2,3`, which `partition_shapes.py` validates and resolves.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

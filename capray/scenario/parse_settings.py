@@ -4,8 +4,6 @@ The values come from TOML, as in `read_timeout = "5s"`, or from the command line
 replicas=1,2`. Policies, client libraries and custom faults all use this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import lru_cache
 from inspect import get_annotations

@@ -5,8 +5,6 @@ for each client, and works out how a network partition between servers affects t
 client libraries, which choose among the servers, are in `capray.policies.clients`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple

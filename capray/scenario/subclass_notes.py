@@ -1,7 +1,5 @@
 """The note for a renamed subclass of a built-in policy, which a search does not recognize."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capray.policies.profiles import built_in_parent

@@ -5,8 +5,6 @@ also found next to the scenario file. If a file is not valid TOML, the error nam
 mistake.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Callable, Mapping

@@ -6,8 +6,6 @@ The network actor does not trust a prediction, and checks it against the message
 actors really send (`windowed.py`).
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 import msgspec

@@ -6,8 +6,6 @@ in tuple order. `push` and `pop` behave exactly like the functions of heapq. Whe
 Python they would be ten times as slow as heapq, so heapq's functions replace them.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable
 from functools import lru_cache, partial

@@ -12,8 +12,6 @@ The design follows Maelstrom and the testdata of etcd-io/raft (transcripts as te
 (a harness carries out a handler's effects).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import index
 from typing import Any, Literal, Union

@@ -5,8 +5,6 @@ report events to its transcript. They are in a separate module because they must
 together with their base classes, whereas `FakeLink` stays plain Python.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.record.record import Operation

@@ -1,7 +1,5 @@
 """Work out which node holds each member's position after a trial's membership changes."""
 
-from __future__ import annotations
-
 from capray.record.record import FaultWindow
 from capray.scenario.membership_changes import CHANGES
 from capray.scenario.scenario import Scenario

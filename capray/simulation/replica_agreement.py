@@ -5,8 +5,6 @@ handoff. Each node summarizes its versions with `summarize_versions`, and `net/s
 all summaries to `find_replicas_behind`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

@@ -5,8 +5,6 @@ Values that were already sampled are kept, namely the latencies of messages in f
 timers, and the time of each client's next request.
 """
 
-from __future__ import annotations
-
 from capray.replica.random_streams import Stream
 from capray.scenario.latency.distributions import inverse_cdf_table
 from capray.simulation.nodes.machine import sync_times

@@ -9,8 +9,6 @@ the shorter trial had run from its beginning.
 `Scenario.load_us`, or from the times that follow `load_us`.
 """
 
-from __future__ import annotations
-
 from heapq import heapify
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Estimate a trial's requests and memory from its scenario, and refuse a trial that cannot fit."""
 
-from __future__ import annotations
-
 from math import log
 
 from capray.common.text_files import format_size

@@ -9,8 +9,6 @@ If two points have the same scenario, the trial runs once and its result is stor
 For example, all partition topologies are the same at a duration of 0.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import time

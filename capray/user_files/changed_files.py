@@ -5,8 +5,6 @@ Python code in its formatting and docstrings. The code is compared with its copy
 because a digest of the syntax tree would depend on the version of Python.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Mapping
 from contextlib import suppress

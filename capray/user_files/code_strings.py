@@ -3,8 +3,6 @@
 `data_files.py` matches the strings against the files on disk.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ A path is followed through assignments, loops, arguments and return values. Scop
 name counts as a known file only if every value that the code gives to that name is one.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ tracked nor ignored. If git cannot answer for a repository, all files there coun
 and as withheld.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ A file's name is its path relative to the entry of Python's import path that hol
 `sources/` of a results directory (`capray.user_files.user_sources`).
 """
 
-from __future__ import annotations
-
 import ast
 import os
 import sys

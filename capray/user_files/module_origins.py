@@ -4,8 +4,6 @@ A loaded module knows its own file. For any other module, Python's finders say w
 load, so editable installations and zip files need no rule of their own.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -6,8 +6,6 @@ example, reloading `limits` leaves the old value in the importing module. The cl
 imported names of a notebook can be left over in the same way.
 """
 
-from __future__ import annotations
-
 import ast
 import sys
 from collections.abc import Collection, Iterable, Iterator

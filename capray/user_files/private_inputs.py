@@ -11,8 +11,6 @@ cases:
   regularly installed distribution. A file that was copied into `site-packages` counts too.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager

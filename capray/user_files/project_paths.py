@@ -4,8 +4,6 @@ A name is relative to a root: the import path of one of the user's modules, the 
 script, or the working directory. A file outside all roots has no name.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Iterable

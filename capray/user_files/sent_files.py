@@ -8,8 +8,6 @@ A runtime environment is fixed for the life of a connection. `pickle_by_value.py
 which modules the workers have in their present form, and pickles all other code by value.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

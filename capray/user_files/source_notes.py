@@ -1,7 +1,5 @@
 """Tell the user which data files a results directory holds, and which files it lacks."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager

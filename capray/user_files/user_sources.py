@@ -11,8 +11,6 @@ changes to the code are detected.
   omitted. capray/replica/user_modules.py loads the stored statements again.
 """
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import io

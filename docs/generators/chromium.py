@@ -4,8 +4,6 @@ With `--remote-debugging-pipe`, Chromium reads commands from file descriptor 3 a
 and events to file descriptor 4. Each message is a JSON text that ends with a NUL byte.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """Build `experiments/README.md` from each script's docstring and its declared options."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from capray.commands.experiment import questions

@@ -6,8 +6,6 @@ at it, and then shows the steps from the start of the partition until it heals. 
 prefers reduced motion shows only the last frame.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from html import escape

@@ -15,8 +15,6 @@ The trials in `results/real/` have no answers of their own. The index links to
 `docs/validation.md` instead.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import re

@@ -8,8 +8,6 @@ seeds, against an isolated leader and a crashed leader. The results go into `NAM
 the terminal and the gallery display.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

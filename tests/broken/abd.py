@@ -1,8 +1,6 @@
 """The `abd` policy, broken on purpose: Attiya, Bar-Noy and Dolev, JACM 1995; Lynch and Shvartsman,
 FTCS 1997."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.abd.messages import Newest, Store

@@ -1,8 +1,6 @@
 """The `cassandra` policy, broken on purpose: Lakshman and Malik (LADIS 2009), section 5; Apache
 Cassandra 5.0's documentation and sources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.cassandra.coordinator.reads import PendingRead, Reads

@@ -1,8 +1,6 @@
 """The `cassandra` policy's lightweight transactions, broken on purpose: Lamport, "The part-time
 parliament" (1998); Apache Cassandra 5.0, service.paxos."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The `cloudnativepg` policy, broken on purpose: CloudNativePG 1.30 manual, Automated failover."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.cloudnativepg.replica import CloudNativePg

@@ -1,8 +1,6 @@
 """The `crdt` policy, broken on purpose: Shapiro et al. (SSS 2011; INRIA RR-7506); Almeida, Shoker
 and Baquero (JPDC 2018)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.crdt.replica import Acknowledge, Crdt

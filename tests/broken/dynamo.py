@@ -1,7 +1,5 @@
 """The `dynamo` policy, broken on purpose: DeCandia et al. (SOSP 2007), section 4."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.common import vector_clock

@@ -1,8 +1,6 @@
 """The `etcd` policy, broken on purpose: Raft (Ongaro and Ousterhout, ATC 2014; Ongaro's thesis,
 2014)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ Most rows use the broken policies and schedules of `table.py`. The classes here 
 invariants, often with damage that no client sees.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace

@@ -1,8 +1,6 @@
 """The `kafka` policy, broken on purpose: "Replication" in Kafka's documentation, and the sources of
 4.1."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.kafka.kraft.elections import Rules

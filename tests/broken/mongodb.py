@@ -1,7 +1,5 @@
 """MongoDB, broken on purpose."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from capray.policies.mongodb.commands import Commands

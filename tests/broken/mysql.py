@@ -1,7 +1,5 @@
 """Versions of the `mysql` policy that are broken on purpose."""
 
-from __future__ import annotations
-
 from capray.policies.mysql.group_member import GroupMember
 from capray.policies.mysql.replica import MySql
 from capray.policies.mysql.source import ReplicatingServer

@@ -1,7 +1,5 @@
 """The `omnipaxos` policy, broken on purpose (Ng, Haridi and Carbone, EuroSys 2023)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.omnipaxos.log import Log

@@ -1,8 +1,6 @@
 """The `patroni` policy, broken on purpose: Patroni's documentation, "Replication modes", and its
 source."""
 
-from __future__ import annotations
-
 from capray.policies.common.generator_threads import Thread
 from capray.policies.patroni.agent import Agent
 from capray.policies.patroni.replica import Patroni

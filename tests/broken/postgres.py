@@ -1,7 +1,5 @@
 """The `postgres` policy, broken on purpose: PostgreSQL 15 manual, ch. 27."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.postgres.replica import Postgres

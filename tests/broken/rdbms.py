@@ -1,8 +1,6 @@
 """The `rdbms` policy, broken on purpose: Gray and Reuter, "Transaction Processing" (1993), chs. 7
 and 10."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.common.sql_driver import Driver, PendingQuery, Ready, Result

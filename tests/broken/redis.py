@@ -1,8 +1,6 @@
 """The `redis` policy, broken on purpose: "Redis replication" and "High availability with Redis
 Sentinel" (redis.io), Redis 7.0's sources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.redis.failover import Failover

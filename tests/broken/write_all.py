@@ -1,8 +1,6 @@
 """The `write-all` policy, broken on purpose: Gray 1978; Bernstein, Hadzilacos and Goodman 1987
 (BHG), ch. 7; Mohan, Lindsay and Obermarck 1986."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.write_all.replica import WriteAll

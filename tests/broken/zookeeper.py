@@ -1,8 +1,6 @@
 """The `zookeeper` policy, broken on purpose: Zab (Junqueira, Reed and Serafini, DSN 2011), section
 IV."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.zookeeper.replica import ZooKeeper

@@ -9,8 +9,6 @@ the module.
     CAPRAY_FULL=1 python -m pytest -n 0 -s tests/cluster/test_survival.py
 """
 
-from __future__ import annotations
-
 import os
 import random
 import signal

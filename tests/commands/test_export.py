@@ -1,8 +1,6 @@
 """Traces for ShiViz: read back as ShiViz reads them, the clocks say what the messages say;
 histories of a sweep's trials come out again."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

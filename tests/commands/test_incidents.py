@@ -1,7 +1,5 @@
 """What happened to people, told by the policies: every story of experiments/incidents comes as it expects."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Text files as editors, shells and other locales save them are one text."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import subprocess

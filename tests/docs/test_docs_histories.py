@@ -1,7 +1,5 @@
 """Checks that the examples of docs/histories.md work and that it lists every model and level."""
 
-from __future__ import annotations
-
 import io
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The lesson as a loop: what is shown when, and what is left at the end."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 from xml.etree import ElementTree

@@ -1,7 +1,5 @@
 """`results/README.md` shows every stored result, and its script finds new results by itself."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What helps against an incident: its kept runs, and an incident that options have changed."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

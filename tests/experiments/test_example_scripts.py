@@ -1,7 +1,5 @@
 """The scripts under experiments/ that users read and copy."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -3,8 +3,6 @@
 If a new bound appears, first try to make it exact, for example with `until_settled`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

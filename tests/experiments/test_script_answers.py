@@ -1,7 +1,5 @@
 """Each script's answer for its stored trials, and for trials under which that answer would be false."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace

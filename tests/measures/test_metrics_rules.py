@@ -1,8 +1,6 @@
 """Measures' edges on which no other test failed when they were broken: levels' replicas, several
 faults at once, the grace of what merges, foreign records."""
 
-from __future__ import annotations
-
 import pytest
 from support.record_builders import applied, crash_window, partition_window, record, write
 from support.ring_placement import ALL_REQUESTS, PARTITION_SIDES, PARTITION_WINDOW, RING, S

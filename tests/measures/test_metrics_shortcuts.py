@@ -1,8 +1,6 @@
 """What a row's measures leave out where it cannot be otherwise: every shortcut beside the long way,
 on small random histories full of ties; on four times as many with CAPRAY_FULL=1."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

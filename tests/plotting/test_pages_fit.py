@@ -1,8 +1,6 @@
 """Every page at the width of a telephone, a tablet and a desk: no text leaves its box, lies on other
 text, or has too little contrast, in the light and in the dark. So do figures and pictures in it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Rules of the real stores that decide an answer, each told as a story."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -8,8 +8,6 @@ With CAPRAY_FULL=1 the sound policies run with 200 seeds each, and every bug and
 is tried.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections import Counter

@@ -3,8 +3,6 @@
 `python tests/policies/test_counts.py` stores today's counts in counts.txt.
 """
 
-from __future__ import annotations
-
 import cProfile
 from pathlib import Path
 from types import CodeType

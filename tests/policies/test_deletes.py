@@ -1,8 +1,6 @@
 """Deletes: what clients ask, what a history of them means, what the measures say where a read that
 finds nothing does not tell why."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

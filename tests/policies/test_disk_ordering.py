@@ -1,7 +1,5 @@
 """Messages that must not overtake a disk sync, checked with the policies' invariants."""
 
-from __future__ import annotations
-
 from capray.addons.searching.evaluate import run
 from capray.addons.searching.invariant_monitor import invariants_of
 from capray.scenario.scenario import from_dict

@@ -2,8 +2,6 @@
 what its documentation promises (capray/addons/searching/default_claims.py), loses nothing that was read,
 tells the record what it holds, and answers again. With CAPRAY_FULL=1 more schedules are tried."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from typing import Any, NamedTuple

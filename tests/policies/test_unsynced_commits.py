@@ -1,7 +1,5 @@
 """What a crash loses if MySQL or PostgreSQL acknowledges a commit without syncing it."""
 
-from __future__ import annotations
-
 import pytest
 
 import capray

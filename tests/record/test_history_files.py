@@ -1,8 +1,6 @@
 """History files: what goes in comes out, in JSON Lines and Jepsen EDN, plain and gzipped; what is
 malformed is refused by file and line."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

@@ -1,7 +1,5 @@
 """Random streams: named by (seed, role, index), never shared, the same everywhere."""
 
-from __future__ import annotations
-
 import hashlib
 
 from capray.replica.random_streams import GAMMA, MASK, Stream

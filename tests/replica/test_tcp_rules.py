@@ -1,7 +1,5 @@
 """TCP's first retransmission timeout, and the data that a closed connection still delivers."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from typing import Any, ClassVar

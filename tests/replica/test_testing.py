@@ -1,8 +1,6 @@
 """The fake link itself: what a test of a policy may rely on. A small policy of our own shows each
 promise."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """A policy that does not keep the contract is refused in one line: by what it declares when it is
 loaded, by what it sends when it sends it."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """A timeout of 10^18 ms, which operators use to mean "never", runs and does not fire."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -5,8 +5,6 @@ If a setting cannot matter in a scenario, capray prints a note, and the note mus
 trials are listed in `setting_witnesses.toml`, and a new setting fails here until it is listed too.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,8 +1,6 @@
 """What people write otherwise than the pages do, in scenarios, stories and files beside them: it is
 read as it was meant, or one line says how it is written."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,8 +1,6 @@
 """Links: what a message takes, the lookahead that follows, and the presets against the numbers that
 they cite."""
 
-from __future__ import annotations
-
 import statistics
 from pathlib import Path
 

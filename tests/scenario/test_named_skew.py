@@ -1,7 +1,5 @@
 """The value of `--fault skew` is an offset with a sign."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray import InputError

@@ -1,7 +1,5 @@
 """Cuts of single links, of regions, and of shapes that are placed by who leads."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

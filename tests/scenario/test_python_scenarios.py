@@ -1,7 +1,5 @@
 """A scenario that is built in Python gets the same checks as one from a file."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from msgspec.structs import replace

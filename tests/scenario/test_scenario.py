@@ -1,8 +1,6 @@
 """Scenarios: from TOML with units, refused in one line, and with a digest that says what differs
 from the defaults."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What clients ask, and the one place that decides what became of it."""
 
-from __future__ import annotations
-
 import decimal
 from collections import Counter
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Where faults meet: two of a kind at once, one as another ends, and what a process does not know yet."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

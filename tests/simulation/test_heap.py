@@ -1,7 +1,5 @@
 """The event queue returns events in order, both with our compilable heap and with `heapq`."""
 
-from __future__ import annotations
-
 import heapq
 from pathlib import Path
 from random import Random

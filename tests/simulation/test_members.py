@@ -1,8 +1,6 @@
 """Members that come, go, and return with an empty disk, under a policy made for it: who is asked,
 who starts and stops, and what the record says of it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

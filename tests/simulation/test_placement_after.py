@@ -1,7 +1,5 @@
 """A record's `placement` names those who hold a key in the end, whoever came or went."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray.scenario.stories.story import story_from_dict

@@ -1,7 +1,5 @@
 """Messages that cause no reaction wait for their receiver's next window, with identical results."""
 
-from __future__ import annotations
-
 import pytest
 from support.actor_turns import apply_actor_answer
 

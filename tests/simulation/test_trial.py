@@ -1,7 +1,5 @@
 """A whole trial: what it leaves, that it repeats, and that a person can stop and go on."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import pairwise
 from typing import Any

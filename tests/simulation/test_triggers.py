@@ -1,7 +1,5 @@
 """Faults that an event sets off: which one, at which node, and the same bytes on both loops."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Sample policies and requests for the tests of the browser's worker."""
 
-from __future__ import annotations
-
 from capray.addons.browser.course.exercise import OURS
 
 SAMPLE = (OURS / "sample.py").read_text(encoding="utf-8")

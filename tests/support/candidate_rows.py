@@ -1,7 +1,5 @@
 """Build the result rows that `capray choose` ranks, without running a trial."""
 
-from __future__ import annotations
-
 from typing import Any
 
 

@@ -1,7 +1,5 @@
 """A node that runs only Cassandra's hinted handoff, so that a test can drive the handoff alone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.cassandra.hints import Hints

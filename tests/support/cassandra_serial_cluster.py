@@ -1,7 +1,5 @@
 """Build a small Cassandra cluster at consistency level SERIAL over a fake link."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.cassandra.replica import Cassandra

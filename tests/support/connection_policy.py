@@ -1,7 +1,5 @@
 """A policy that opens, uses and closes named connections as a test directs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.replica import Message, Replica, Request

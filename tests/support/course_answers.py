@@ -1,7 +1,5 @@
 """Read and grade one answer to an exercise of the course."""
 
-from __future__ import annotations
-
 from capray.addons.browser.course.exercise import Exercise
 from capray.addons.browser.course.grading import Grade, _plan_job, _run_job
 from capray.addons.browser.course.submissions import (

@@ -1,7 +1,5 @@
 """Build small CRDT clusters over a fake link, for each data type and kind of replication."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

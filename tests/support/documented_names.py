@@ -1,7 +1,5 @@
 """List the names, parameters and options that a release's user docs show, and look them up."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -1,7 +1,5 @@
 """Build small Dynamo clusters over a fake link, and send requests to them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.dynamo.replica import Dynamo

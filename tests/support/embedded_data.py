@@ -1,7 +1,5 @@
 """Read the data that a page has for its scripts."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

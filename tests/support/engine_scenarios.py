@@ -1,7 +1,5 @@
 """Scenarios with many kinds of faults at once, on which all engines must agree."""
 
-from __future__ import annotations
-
 from capray.scenario.faults import Fault
 
 S = 1_000_000

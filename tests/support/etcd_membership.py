@@ -1,7 +1,5 @@
 """Simulate the etcd membership changes that were also run on real servers."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Decide linearizability without the reductions that capray's search applies."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

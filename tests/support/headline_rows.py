@@ -1,7 +1,5 @@
 """Result rows with chosen outcomes, for the tests of the headline and its figures."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.commands.terminal.sweep_summary import format_sweep_summary

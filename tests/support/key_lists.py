@@ -1,7 +1,5 @@
 """The classified keys of each server in tests/data/config_keys/, which tests/data/README.md describes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 from pathlib import Path

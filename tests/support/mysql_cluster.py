@@ -1,7 +1,5 @@
 """Small MySQL clusters that tests drive step by step."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.mysql.replica import MySql

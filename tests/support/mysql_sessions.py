@@ -7,8 +7,6 @@ A step such as `As1=11` names a session, a statement, a row and a value. The sta
 the value read, and `!` precedes an error number.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict, deque
 from typing import Any

@@ -4,8 +4,6 @@ Each block of recommended lines has a heading that says in which file, and where
 module follows the printed headings, whereas capray's own check follows the places behind them.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Extra checks that hold only for some policies, for use as `withstands(also=...)`."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from itertools import permutations
 from typing import Any

@@ -1,7 +1,5 @@
 """Inspect trials in which PostgreSQL servers join and leave, under repmgr or Patroni."""
 
-from __future__ import annotations
-
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.record.record import Record
 

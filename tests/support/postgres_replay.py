@@ -1,7 +1,5 @@
 """Measure stale reads at a PostgreSQL standby just after each commit."""
 
-from __future__ import annotations
-
 from capray import Cluster
 
 

@@ -1,7 +1,5 @@
 """Generate small histories for every built-in model except `log`. A seed gives the same history everywhere."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Literal
 

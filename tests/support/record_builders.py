@@ -1,7 +1,5 @@
 """Build small records by hand, with the versions that each replica applied."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.measures.measure import count_nodes, measure

@@ -1,7 +1,5 @@
 """Histories of registers for the tests of checkers, and a brute-force linearizability check."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A token ring and a network partition that are small enough to check by hand."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.measures.service.availability_bound import blocked_links

@@ -5,8 +5,6 @@ share one witness, so the unchanged trial runs only once. A changed trial stops 
 history differs, which for most settings happens within the first simulated second.
 """
 
-from __future__ import annotations
-
 import warnings
 
 from capray.common.plain_data import Raw

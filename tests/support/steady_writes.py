@@ -1,7 +1,5 @@
 """Run trials with evenly spaced writes, as the measurements of clean stops on real servers did."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -5,8 +5,6 @@ read sometimes uses an arbitrary earlier state. `KINDS` lists the workloads: lis
 with unique values, registers with repeated values, and registers with version numbers.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Build small ZooKeeper ensembles over a fake link, and inspect their state."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.zookeeper.replica import ZooKeeper

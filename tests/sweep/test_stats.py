@@ -1,8 +1,6 @@
 """Means over seeds, their intervals, and when two runs are told apart: against textbook numbers,
 closed forms and coverage by simulation."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

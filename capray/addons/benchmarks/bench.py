@@ -6,8 +6,6 @@ in-memory quorum register of capray.policies.abd, without faults and at a high r
 second is the workload of the nine-database sweep (sweep_cpu_time.py).
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

@@ -4,8 +4,6 @@
 is the lowest CPU time of three runs.
 """
 
-from __future__ import annotations
-
 import gc
 import time
 from collections.abc import Callable

@@ -8,8 +8,6 @@ the updates of the live report. Each sweep runs in a process of its own, which i
 To measure another installation of capray, set `CAPRAY_BENCH_PYTHON` to its Python interpreter.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Generate large linearizable histories for the benchmarks of the checkers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.record.record import Operation

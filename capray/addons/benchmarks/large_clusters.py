@@ -6,8 +6,6 @@ not the metrics. At 300 nodes, a message of Kafka or ZooKeeper should cost at mo
 as at 30. Cassandra's messages do grow, because gossip carries a digest of every node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Any

@@ -15,8 +15,6 @@ that is measured. The baselines have no faults, connections, timeouts, recovery 
 Each SimPy baseline samples from one seeded generator instead of capray's separate random streams.
 """
 
-from __future__ import annotations
-
 import random
 import time
 from collections import deque

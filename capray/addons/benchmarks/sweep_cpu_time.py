@@ -5,8 +5,6 @@ of nodes and trials. Clients send few requests in this workload, so timers, reco
 make up much of a trial. On Linux, the CPU time of the engines includes all child processes.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -12,8 +12,6 @@
   exist at once differs.
 """
 
-from __future__ import annotations
-
 import gc
 import time
 import tracemalloc

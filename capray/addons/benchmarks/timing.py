@@ -1,7 +1,5 @@
 """Measure the speed of a trial, and compare contenders fairly on a busy machine."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ scripts are inlined. The Content-Security-Policy lets a page load scripts, such 
 from its own site or the local disk.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from html import escape

@@ -1,7 +1,5 @@
 """State a study's conclusion: its losses, its outages, or its agreement with real servers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from html import escape
 

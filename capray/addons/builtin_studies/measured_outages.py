@@ -5,8 +5,6 @@ the workload. A study's `row_of` lists the outages that had not ended in the col
 no digest covers, and `read_outage` then gives them as bounds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Named database configurations that several studies share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 Settings = dict[str, Any]

@@ -1,7 +1,5 @@
 """The report that several studies share: a table and a plot of each metric's range over the trials."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple

@@ -26,8 +26,6 @@ A digest is the column `scenario` of a trial that repeats the measurement. Repla
 scenario still describes the real runs.
 """
 
-from __future__ import annotations
-
 import tomllib
 from importlib.resources import files
 from typing import Annotated, Any

@@ -1,7 +1,5 @@
 """Make each kind of anomaly that `findings_of` reports count in the ranking of `capray choose`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.addons.choose.comparison_metrics import LOST, Criterion

@@ -9,8 +9,6 @@ later. For example, a paused leader can lose writes when it resumes. Latency is 
 first fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ This module parses requirements, checks them, and finds the smallest set that no
 `capray choose` meets.
 """
 
-from __future__ import annotations
-
 import math
 import operator
 import re

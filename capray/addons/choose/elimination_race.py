@@ -15,8 +15,6 @@ omitted, because it would double the number of trials.
   only on the seed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import comb, fsum

@@ -5,8 +5,6 @@ short timeouts. The comparison is then repeated with exponential jitter whose me
 longest latency, rounded to whole milliseconds and at least 1 ms. The tenth was chosen for capray.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.addons.choose.prose import RecommendationText

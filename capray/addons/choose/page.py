@@ -4,8 +4,6 @@ The report shows the recommendation, a figure of the best configurations, a tabl
 configurations with confidence intervals, and the commands that reproduce their numbers.
 """
 
-from __future__ import annotations
-
 from html import escape
 
 from capray.addons.choose.comparison_metrics import (

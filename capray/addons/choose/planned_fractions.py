@@ -5,8 +5,6 @@ succeed, so the trial's availability rises and its fraction of stale reads falls
 could thus meet a limit that a fast one violates. No results directory stores these values.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from capray.common.plain_data import Row

@@ -5,8 +5,6 @@ statement of the trade-off that no configuration avoids. The terminal and the HT
 these sentences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capray.addons.choose.comparison_metrics import CUT_OFF, LEADERS, LOST, NO_WRITE, Criterion

@@ -5,8 +5,6 @@ vary. `enumerate_candidates` expands it into one scenario for each valid combina
 module also names the candidates and formats the `capray run` command that reproduces each of them.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import warnings

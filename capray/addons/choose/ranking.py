@@ -9,8 +9,6 @@ whose harm has a limit, and is listed after it. A candidate is called better onl
 every value that the bounds allow.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import combinations

@@ -5,8 +5,6 @@ database's configuration files. The table shows the same seed for every configur
 means, so that `capray run` reproduces its numbers exactly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

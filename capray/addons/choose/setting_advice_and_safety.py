@@ -5,8 +5,6 @@ lost writes or stale reads under faults that were not tested. Each database's pr
 values of its settings.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 

@@ -5,8 +5,6 @@ Each candidate has one row. If the trials had a partition, the row shows the dot
 anomalies.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from textwrap import wrap
 from typing import NamedTuple

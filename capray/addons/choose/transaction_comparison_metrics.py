@@ -6,8 +6,6 @@ Configurations with transactions are compared on application-level errors, such 
 balance, instead of stale reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@
 Ray. It also picks the most typical seed, whose results are shown to the user.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from itertools import combinations

@@ -9,8 +9,6 @@ failed request. A write can be lost shortly before or after a fault, as when a p
 resumes, so each lost write belongs to the fault that is nearest in time.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The Python equivalent of `capray run --config`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ A database's format decides the members and the kind of failover from the most r
 then calls these functions, so that contrary signs in the same files are not discarded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Hashable, Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """The output of every configuration parser: entries (a key and its value), grouped in sections."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

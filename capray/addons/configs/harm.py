@@ -4,8 +4,6 @@ A database lists such keys in `ConfigFormat.not_modelled`. `effective_keys/harmf
 the files with the declarations.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Let `--set` take a product's own names, units and spellings, such as `tickTime=2000`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.addons.configs.advice import advice_of

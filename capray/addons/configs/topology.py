@@ -1,7 +1,5 @@
 """Helpers with which the databases' formats count nodes and select one cluster."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence

@@ -5,8 +5,6 @@ those settings as a row if possible (see `with_current_candidate`), and recommen
 that differ.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache

@@ -6,8 +6,6 @@ setting's own choices or the result of the line's own `convert`, so no other tex
 through.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from decimal import Decimal

@@ -4,8 +4,6 @@ Configuration files do not name the zones, which the nodes take in turn. That sp
 evenly, so a real cluster with most voters in one zone can fare much worse than the simulated one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

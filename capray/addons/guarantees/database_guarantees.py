@@ -5,8 +5,6 @@ derives its default claims from that class (`addons/searching/default_claims.py`
 tabulates the documented configurations. This interface is provisional.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar, NamedTuple
 

@@ -13,8 +13,6 @@ them.
   resynchronisation) end within the trial's quiet period, which a fault may prolong.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 

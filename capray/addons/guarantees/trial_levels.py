@@ -26,8 +26,6 @@ A read that returns siblings, which are several values of one register, violates
   guarantees only ask whether a write was missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The style sheet, the JavaScript modules of `web/` and the recorded animations ar
 `web/page.html`. `capray play` serves this page, and the gallery writes one for each incident.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import html

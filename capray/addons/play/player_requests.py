@@ -5,8 +5,6 @@ or for a standalone copy of the page (`/page`). Both the local HTTP server and t
 browser build call `handle_page_request`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

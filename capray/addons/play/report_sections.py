@@ -1,7 +1,5 @@
 """The lesson and the section about a story, which the player adds to reports."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import nullcontext
 from functools import cache

@@ -5,8 +5,6 @@ header names another site, so that other pages in the user's browser cannot reac
 rebinding or cross-site requests.
 """
 
-from __future__ import annotations
-
 import sys
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

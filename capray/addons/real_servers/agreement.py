@@ -15,8 +15,6 @@ The rule does not look at the distribution inside the range. A real value betwee
 outcomes of the simulation therefore agrees, although no simulated trial is close to it.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple

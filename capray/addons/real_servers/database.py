@@ -5,8 +5,6 @@ reads and writes. capray does the rest: it isolates the servers, sends the scena
 applies the faults and records the history. docs/real-servers.md shows how to add a database.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -5,8 +5,6 @@ client library only when it connects, so that a scenario can be checked on a mac
 library.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from inspect import isabstract
 

@@ -4,8 +4,6 @@ The caller never enters a namespace itself. It plans the trials, starts one sand
 of trials that fits the machine, and receives the records through a socket.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

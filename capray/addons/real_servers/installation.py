@@ -5,8 +5,6 @@ its jars. conda and Maven keep their own settings and their caches of downloads,
 installation is simply repeated. A directory counts only once it has the file `COMPLETE`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

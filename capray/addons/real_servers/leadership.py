@@ -4,8 +4,6 @@ A fault looks up the leader just before it begins. Waking 21 actors for that wou
 late, so each node writes its claim into a file of the sandbox whenever its role changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -6,8 +6,6 @@ Booting includes waiting for a healthy cluster, unless the plan has no first lea
 on one machine and read the same monotonic clock, so the times in the history are comparable.
 """
 
-from __future__ import annotations
-
 import gc
 import sched
 import time

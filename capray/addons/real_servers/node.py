@@ -9,8 +9,6 @@ busy.
 A server that does not report its role within 3 s counts as down.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json

@@ -5,8 +5,6 @@ fail over between servers. `find_unsupported` names each such part, so that no p
 ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from math import ceil

@@ -9,8 +9,6 @@ The pool follows the simulated SQL clients in `capray/policies/common/sql_driver
 - A failed request closes only its own connection, and is never sent again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager

@@ -7,8 +7,6 @@ the reading that first showed the change, so the time is late by up to the gap b
 A write that is applied and rolled back between two readings is not recorded.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence

@@ -4,8 +4,6 @@ All checks run before any server starts. Commands that test the kernel or ask a 
 its version run in temporary namespaces, like the servers themselves.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ Each server runs in a further user namespace as the user `nobody`. There it has 
 change the trial's network, and PostgreSQL, which refuses to run as root, accepts that user.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -6,8 +6,6 @@ current leader, so the two trials would not be comparable. Such a fault therefor
 trial's node numbers. Any other fault keeps `leader`, because each simulated trial elects its own.
 """
 
-from __future__ import annotations
-
 from msgspec import UNSET
 from msgspec.structs import replace
 

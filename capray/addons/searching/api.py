@@ -5,8 +5,6 @@ gives the same counterexamples on every engine. The first violation of each clai
 before the search continues, and it is saved if the caller names an output directory.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator, Sequence

@@ -6,8 +6,6 @@ steps cannot reproduce the violation. A sequence diagram of the violation is sav
 policy raised an exception.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial

@@ -6,8 +6,6 @@ documented configurations are called rungs. This module picks the rung closest t
 the database adjust it, and turns the result into the claims for one schedule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

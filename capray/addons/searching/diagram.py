@@ -5,8 +5,6 @@ prove the violation, the requests nearest to them, and the first messages that f
 `capray.plotting.single_trial.sequence_diagram` draws the result.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from itertools import zip_longest

@@ -9,8 +9,6 @@ it will be saved. The outcome also lists the abstract states that the trial reac
 which another fault might do harm, which guide the choice of later schedules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

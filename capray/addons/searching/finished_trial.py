@@ -5,8 +5,6 @@ The record is adjusted in two ways. Late reads of a story are marked as final re
 replicas merge values or report no versions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from functools import cached_property
 from typing import Self

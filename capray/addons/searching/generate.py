@@ -11,8 +11,6 @@ heuristics make bugs more likely to show:
   because bugs often need two faults.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ mutations of corpus entries, and the rest are new. The corpus is updated only af
 in the order of the schedules, so the same seed finds the same counterexamples on every engine.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

@@ -5,8 +5,6 @@ the end of each instant the monitor looks at those nodes alone, and calls an inv
 something that it watches has changed. A trial without a monitor runs no code of this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

@@ -3,8 +3,6 @@
 Each function returns a description of the violation, or "" if the property holds.
 """
 
-from __future__ import annotations
-
 from capray.addons.searching.finished_trial import Undecided
 from capray.errors import show_us
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds

@@ -6,8 +6,6 @@ write or replicate, and the procedures that have not finished. The only general 
 policy itself reports a state that needs an operator (see `excused_nodes`).
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from capray.addons.searching.finished_trial import FinishedTrial, Undecided, reason_of_failure

@@ -6,8 +6,6 @@ operators: clean stops, switchovers, rolling restarts and membership changes. A 
 interrupts the previous one, or follows it once the cluster has had time to react.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

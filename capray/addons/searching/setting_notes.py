@@ -6,8 +6,6 @@ example, PostgreSQL's `isolation` matters in the schedules that run transactions
 gets a note only if it is also unused in a sample of generated schedules.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterator
 from contextlib import contextmanager

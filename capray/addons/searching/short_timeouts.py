@@ -5,8 +5,6 @@ Most schedules therefore use the short timeouts that the database lists with its
 the real database accepts too. Timeouts that the user has set are never changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any

@@ -6,8 +6,6 @@ shrinker of Hypothesis (MacIver and Donaldson, ECOOP 2020), but the passes work 
 fields.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -6,8 +6,6 @@ cannot express stays in the story's scenario fields. In the other direction, a s
 fixed cluster and requests for a search.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

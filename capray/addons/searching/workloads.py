@@ -5,8 +5,6 @@ The write-once workload instead writes each key only once, mostly near the start
 fault.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Raw

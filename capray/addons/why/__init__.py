@@ -5,8 +5,6 @@ Start reading at `root_cause_search.py`. It forks the trial at different times
 modules describe and plot the result.
 """
 
-from __future__ import annotations
-
 from capray.addons.why.root_cause_search import Why, why
 
 __all__ = ["Why", "why"]

@@ -4,8 +4,6 @@ Each entry of `FAILURES` counts its failures in a trial's record. The keys are t
 `--failure`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

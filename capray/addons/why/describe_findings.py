@@ -1,7 +1,5 @@
 """The sentences in which `capray why` explains a failure, in the terminal and in its figure."""
 
-from __future__ import annotations
-
 from capray.addons.why.bad_outcomes import FAILURES
 from capray.addons.why.narrate_events import FAULT
 from capray.addons.why.root_cause_search import SYSTEMATIC_FRACTION, ForkResult, Why

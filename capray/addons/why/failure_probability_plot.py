@@ -4,8 +4,6 @@ The curve shows the fraction of forks from each time that reproduced the failure
 intervals. It is drawn below the trial's requests and shares their time axis.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from html import escape
 

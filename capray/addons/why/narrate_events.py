@@ -4,8 +4,6 @@ The trial is replayed one event at a time. Each description has a weight, so tha
 changes are reported in preference to ordinary messages and timers.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The section that `capray why` adds to the report of a trial."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -10,8 +10,6 @@ A child only simulates and counts, and needs none of the system libraries that a
 Windows cannot fork at all, so each fork repeats the trial from its start there, with the same result.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

@@ -1,7 +1,5 @@
 """The arguments and options of `capray check`, with their help texts."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -7,8 +7,6 @@
 process. The script uses only what version 0.5.0 had, so it can measure another installation too.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

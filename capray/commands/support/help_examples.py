@@ -4,8 +4,6 @@ Typer reflows an epilog as prose, which would break the commands, and always put
 classes therefore print the text themselves. A test runs every line that begins with `capray run`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from typer.core import TyperCommand, TyperGroup

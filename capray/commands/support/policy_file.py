@@ -4,8 +4,6 @@ Scenarios, stored results and Ray's workers identify a policy as `module:Class`.
 the file importable and returns that name, so a trial has the same digest under both spellings.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Recognise history files that are parts of one history, so that `capray check` can say so."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ capray.explaining.violation.linearizability selects and describes the operations
 them out for a terminal, and also formats the `--proof` and `--json` output.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Mapping, Sequence

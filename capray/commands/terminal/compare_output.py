@@ -1,7 +1,5 @@
 """Print the result of `capray compare`: what differs, and a table with the values of both results."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator
 from itertools import groupby

@@ -4,8 +4,6 @@ The exit code is 0 for success, 1 if a check or trial failed, 2 for invalid inpu
 Ctrl-C or SIGTERM.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import io

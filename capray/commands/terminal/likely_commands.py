@@ -1,7 +1,5 @@
 """Find the command that a user probably meant, for the error message of a common wrong guess."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

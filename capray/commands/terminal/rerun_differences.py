@@ -1,7 +1,5 @@
 """Print how a rerun differs from the stored results, for `--check` and `capray reproduce`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Print an experiment's own answer, the anomalies that it must not hide, and its table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.commands.terminal.wrap_and_progress import print_wrapped

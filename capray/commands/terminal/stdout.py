@@ -5,8 +5,6 @@ command discards that stream's output and finishes its work, so that neither its
 files depend on the reader.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import sys

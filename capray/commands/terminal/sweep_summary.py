@@ -1,7 +1,5 @@
 """Print the summary of a sweep, which is a table with one row for each point."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby

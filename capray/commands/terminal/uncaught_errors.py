@@ -4,8 +4,6 @@ A script saves its plots in plain statements after `run_sweep_script` has return
 of capray surrounds them. The script can still catch these errors itself.
 """
 
-from __future__ import annotations
-
 import sys
 from types import TracebackType
 

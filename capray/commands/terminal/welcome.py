@@ -1,7 +1,5 @@
 """The text that `capray` prints without arguments, and its error for an unknown command."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.vocabulary import nearest_names

@@ -5,8 +5,6 @@ word boundaries and erases the progress line before other output. JSON, and all 
 a pipe, is left unchanged.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

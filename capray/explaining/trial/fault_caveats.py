@@ -5,8 +5,6 @@ any leader was elected. The notes are derived from the record and the scenario, 
 affect the record's digest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capray.common.theme import format_duration

@@ -4,8 +4,6 @@ The clause says how many nodes were affected, whether the leader was among them,
 fault lasted. Each kind of fault supplies its own wording.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 A verdict that the trial cannot give is reported as unknown, and is never left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Some roles exist on only a few nodes, such as a failover tool or Kafka's control
 partition can then end in a failover or in an outage, so the output says where those roles were.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Collection, Iterator, Sequence
 

@@ -5,8 +5,6 @@ fraction of all requests, and staleness is a fraction of the successful reads, a
 `availability` and `stale_read_fraction`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

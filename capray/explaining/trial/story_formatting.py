@@ -4,8 +4,6 @@
 prints it with `print_story`, or as JSON.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Mapping, Sequence

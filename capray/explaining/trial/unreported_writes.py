@@ -4,8 +4,6 @@ Unreported writes still count as lost, because a store that acknowledges a write
 the same record. The output of a trial and of a search shows the warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@
 polls that prove the violation, and says what a correct log would contain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.explaining.violation.linearizability import (

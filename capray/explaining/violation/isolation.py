@@ -5,8 +5,6 @@ dependency cycle, it says why each transaction must precede the next. `capray ch
 explanation, and `capray.plotting.single_trial.transaction_cycle` draws it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any

@@ -5,8 +5,6 @@ the contradiction. To find what a linearizable store would have returned, it sub
 results for the recorded one and checks the history again up to that operation.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -7,8 +7,6 @@ and has no full stop, so that a caller can put it after "not linearizable:" and 
 number in each "node 3" with a name.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Sequence
 

@@ -6,8 +6,6 @@ of the checkers' templates with a sentence that has the same fields. A descripti
 no template keeps its words and is punctuated as a sentence.
 """
 
-from __future__ import annotations
-
 from capray.measures.checkers import problem_templates as templates
 from capray.measures.checkers.verdict import WITNESS_NOTE
 

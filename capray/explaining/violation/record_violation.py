@@ -1,7 +1,5 @@
 """Check a trial's history for linearizability, and explain a violation for the report."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.explaining.violation.linearizability import NarratedRequest, narrate_violation

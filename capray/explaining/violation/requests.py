@@ -4,8 +4,6 @@ The explanations of consistency violations are built from these lines, both in t
 the figures.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Mapping, Sequence
 from typing import Any, NamedTuple

@@ -4,8 +4,6 @@ The checkers' own descriptions are terse, and they are stored in result tables, 
 change. `capray check` prints the sentences below instead, and `proof.py` words the details.
 """
 
-from __future__ import annotations
-
 from capray.explaining.violation.proof import describe_evidence
 from capray.measures.checkers import problem_templates as templates
 

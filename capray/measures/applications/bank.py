@@ -32,8 +32,6 @@ anomalies: The number of isolation anomalies in the client history, which are ob
     `anomalies_read_skew`, `anomalies_long_fork` and `anomalies_stale_read` count them by type.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

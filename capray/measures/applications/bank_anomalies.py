@@ -7,8 +7,6 @@ example, a transfer that updates a balance in place is still correct if the bala
 the transfer read it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

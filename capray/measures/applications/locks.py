@@ -18,8 +18,6 @@ lock_idle_time: The total time in which a lock was free although a client was wa
     microseconds.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

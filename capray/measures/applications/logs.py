@@ -24,8 +24,6 @@ consumer_lag: The maximum consumer lag, in microseconds. This is the longest tim
     consumer polled. [realtime-lag: jepsen.tests.kafka]
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import accumulate

@@ -9,8 +9,6 @@ scenarios, policies or Ray.
 budget) -> Verdict`. To add a level, write such a function and add it to that table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

@@ -19,8 +19,6 @@ A consumer may lag, read a record again, or leave records to other consumers. No
 anomaly. However, the verdict is unknown while an acknowledged record has not been read by anybody.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ This module implements `capray.check`, and `capray check` uses its parts. It inf
 and adds evidence and notes to the verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any
 

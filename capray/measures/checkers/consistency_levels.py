@@ -6,8 +6,6 @@ stronger nor weaker than CM. The order is from Viotti and Vukolic, "Consistency 
 distributed storage systems", ACM Computing Surveys 2016.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ reword it for display, `capray.explaining` recovers its fields with `parse_probl
 and that parser use the same templates, so they cannot drift apart.
 """
 
-from __future__ import annotations
-
 import re
 from string import Formatter
 

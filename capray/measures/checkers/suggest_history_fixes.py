@@ -9,8 +9,6 @@ Sources: Knossos' register models (a read of nil carries no information) and jep
 timeout is `:info`, and a `:fail` certainly had no effect).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@
 by their content.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any
 

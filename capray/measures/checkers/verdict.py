@@ -4,8 +4,6 @@ A `Verdict` is valid, invalid or unknown. An invalid verdict normally carries `E
 refers to operations by their positions in the history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Literal, NamedTuple
 

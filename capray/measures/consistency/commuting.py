@@ -10,8 +10,6 @@ stale-read columns are null if the updates that a read saw are unknown. Gamma an
 session violations are always null, because they are defined only for registers.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping
 from typing import Any

@@ -5,8 +5,6 @@ that a write is lost. A real trial does not wait until its cluster has settled, 
 can be stale, and the contents of its replicas overrule them.
 """
 
-from __future__ import annotations
-
 from functools import cached_property
 from operator import attrgetter
 

@@ -42,8 +42,6 @@ lost_writes_provable: The number of acknowledged writes and deletes that the cli
     servers, it is also null if there is neither a log nor a final read. [Jepsen]
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The metric modules count these operations. This module returns their positions i
 that figures and terminal output can mark them, and uses the same rules as the metrics.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from capray.measures.applications.bank_anomalies import find_bank_anomalies

@@ -12,8 +12,6 @@ write failed or survived. The result is the union of the periods in three sequen
 The last two sequences can be sparse, so they never join writes that were lost to different faults.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Sequence

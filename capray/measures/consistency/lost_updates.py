@@ -21,8 +21,6 @@ conditions_applied: The number of conditional writes with an unknown outcome tha
     It is null if replica versions are unknown.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 

@@ -14,8 +14,6 @@ ttl_expired_late: The longest time by which a key had provably outlived its TTL 
     the key, in microseconds. It is null if no key expired late.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping

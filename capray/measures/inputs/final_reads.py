@@ -1,7 +1,5 @@
 """Mark the final reads of a story. In other trials, the workload marks them itself."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from capray.measures.inputs.phases import kind_of

@@ -4,8 +4,6 @@ The arrays are built once per trial and shared by all metrics. They apply the ru
 defines for a single operation to the whole history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import compress
 from typing import Any, NamedTuple

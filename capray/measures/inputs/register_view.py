@@ -4,8 +4,6 @@ Histories from Jepsen and similar tools use `read` and `write` for several diffe
 module normalizes register and log histories, and infers the initial value of the registers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@ The values are reconstructed from the versions in a trial's record, for example 
 story expectation `A holds x = 1`.
 """
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import Any
 

@@ -6,8 +6,6 @@ whichever server it reaches, and each unit is also examined shard by shard. A cl
 only as a label. A node's own client belongs to its node (see capray.measures.inputs.serving_side).
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator
 from functools import cached_property
 

@@ -4,8 +4,6 @@ Outages and recovery times use this distinction, because a period without reques
 that the database was unavailable.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from capray.measures.checkers.verdict import NEVER_US

@@ -10,8 +10,6 @@
 - A node that is down does not serve. If every node is down, all of them are expected to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ An imported history has no declarations, and neither has a real record that capr
 stored. Only there does the text of an error decide.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.record.record import CLIENT_TIMEOUT, Operation, Timeouts

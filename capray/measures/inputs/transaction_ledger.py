@@ -5,8 +5,6 @@ end of the trial, which `primary_at` selects, and the bank metrics judge that le
 order of a row version is the tuple (timeline, log record, transaction id).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

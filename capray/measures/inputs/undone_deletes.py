@@ -5,8 +5,6 @@ tombstone replaced. The tombstone itself proves nothing: a healthy database purg
 rollback does no harm if the key is written or deleted again.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple

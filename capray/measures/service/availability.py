@@ -64,8 +64,6 @@ recovery_last: The time from the end of the last fault to the scheduled start of
     fault never ends or no request follows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

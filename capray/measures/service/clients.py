@@ -20,8 +20,6 @@ client_read_your_writes: The number of reads that returned an older value than t
     already written to any server.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

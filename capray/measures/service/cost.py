@@ -13,8 +13,6 @@ fault_touched_nothing: True if some fault affected no message, timer or stored r
     that the fault tested nothing. It is null if there are no faults.
 """
 
-from __future__ import annotations
-
 from capray.common.plain_data import Row
 from capray.measures.definition import Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData

@@ -6,8 +6,6 @@ first_write: The time from the end of the last fault until a write sent after th
     succeeds.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from capray.common.plain_data import Row

@@ -7,8 +7,6 @@ region_latency: The median (p50) and p99 latency of the successful reads and wri
     clients after the cluster has started, in microseconds. It is null if none succeeded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import numpy as np

@@ -19,8 +19,6 @@ forgotten_writes: The number of lost writes that a node had stored before its di
     null if no disk was wiped or replica versions are unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ never_worked: The number of failed requests in a cluster that served no read, or
     `no leader` or `late responses`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

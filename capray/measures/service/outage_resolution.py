@@ -6,8 +6,6 @@ its last. With Poisson arrivals, each of these two times is exponential. In 95% 
 stays below about `5 + ln N` mean intervals between a unit's requests in all of N units.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from capray.measures.service.outages import OutageFinder

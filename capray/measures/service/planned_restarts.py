@@ -7,8 +7,6 @@ failed_requests: The number of requests since the first fault that failed or tim
     client does not count while its node is down or stopping. Remote clients always count.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from capray.common.plain_data import Row

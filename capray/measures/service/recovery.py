@@ -5,8 +5,6 @@ named client's requests to one shard (see capray.measures.inputs.request_units).
 because every side of a partition is expected to serve once the partition has healed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np

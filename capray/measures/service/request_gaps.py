@@ -7,8 +7,6 @@ clients and for each node's own client, this module also finds the lower bound t
 waits prove.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from itertools import chain, pairwise
 from typing import NamedTuple

@@ -5,8 +5,6 @@ unsettled: What was still under way when the workload ended, as text. If it coul
     fails. `unsettled_remedy` says what an operator must do if the cluster cannot recover by itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

@@ -4,8 +4,6 @@ capray cannot tell which anomalies the script's text already mentions, so the wa
 anomalies.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 

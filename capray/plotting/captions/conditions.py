@@ -4,8 +4,6 @@ The terminal, the report and the captions all call `describe_conditions`. It rea
 capray.sweep.running.trial_conditions stored with each trial, and replays nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

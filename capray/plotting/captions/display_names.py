@@ -1,7 +1,5 @@
 """Give the rows of a sweep the names and the descriptions that figures and captions show."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

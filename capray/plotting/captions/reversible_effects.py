@@ -5,8 +5,6 @@ partition durations (`points/times_after_heal.py`). Changing a timeout moves the
 can therefore look worse at each of a few durations, although it is better at most others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row

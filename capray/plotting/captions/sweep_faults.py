@@ -4,8 +4,6 @@ A description is a phrase that follows "with", such as `2 of 5 nodes without pow
 faults are read from the manifest, because result rows do not contain them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capray.common.theme import format_duration

@@ -1,7 +1,5 @@
 """Write the sentence that counts the anomalies of a sweep, from all its trials."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.common.plain_data import Row

@@ -5,8 +5,6 @@ long warning only if a configuration without lost writes could still have lost o
 the details count the unsettled trials, because most of them affect no number of the summary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

@@ -4,8 +4,6 @@ The side that has most of the voters decides the outcome of a partition, whateve
 sides. A database's profile declares its voters, and the sweep's specification has their settings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from statistics import fmean
 

@@ -10,8 +10,6 @@ client timeout. A latency that rises from 2 to 3 ms therefore does not outrank a
 availability.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from capray.errors import duration_us

@@ -1,7 +1,5 @@
 """Name the metrics of a comparison, and write a metric's two values at one point with a verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.common.plain_data import Row

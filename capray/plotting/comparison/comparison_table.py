@@ -11,8 +11,6 @@ metrics with a significant difference come first, because the headline counts th
 A `Line` is the statistical test of one metric at one point.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Choose the metrics and the configurations that the figure of `capray compare` shows."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.common.plain_data import Row

@@ -3,8 +3,6 @@
 `capray.sweep.compare` tests the differences, and `plotting/comparison/comparison_table.py` chooses the rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """List the regressions that `capray compare --worse` tolerates, so that none passes unmentioned."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

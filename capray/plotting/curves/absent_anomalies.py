@@ -4,8 +4,6 @@ Zeros in a panel do not prove that the anomaly was absent. A trial may have no v
 bound, and the anomaly may have occurred outside the period that the panel measures.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

@@ -9,8 +9,6 @@ Some sweeps vary one dimension at a time, as the nine-database sweep does with t
 the cluster size. Such a sweep gets one axis for each dimension instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ These functions run just before drawing, and change only positions. The caption 
 therefore use the panels as `panels.py` built them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from capray.plotting.curves.axes import CONFIGURATION, Tick

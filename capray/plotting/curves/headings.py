@@ -4,8 +4,6 @@ A heading says over which period of a trial a fraction was measured, because a f
 without its caption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.measures.measure import definition_of, phase_of

@@ -17,8 +17,6 @@ Axis values that are not numbers, such as partition topologies, are drawn as dot
 joins. If each configuration has only one point, the configurations lie along the horizontal axis.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, NamedTuple, Self

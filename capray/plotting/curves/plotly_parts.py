@@ -1,7 +1,5 @@
 """Build the bands, axes, notes and tooltips from which `plotly_sheet.py` assembles a figure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -7,8 +7,6 @@ with the configurations to which they apply.
 If nothing differs, or if more than two things do, the legend usually names the directories.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path

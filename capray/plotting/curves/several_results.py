@@ -5,8 +5,6 @@ A trial keeps its label, its name and its settings. It only gains the column `RE
 from different results are drawn in the same panels if they have the same shared label.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

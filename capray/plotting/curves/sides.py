@@ -5,8 +5,6 @@ such sides, the figure shows the availability of all clients instead. If the use
 those sides, the availability of all clients is added to them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from capray.common.plain_data import Row

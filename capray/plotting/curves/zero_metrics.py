@@ -1,7 +1,5 @@
 """Find the metrics of the curves figure that are zero in every trial, which need no panels."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

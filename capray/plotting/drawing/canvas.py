@@ -6,8 +6,6 @@ dots, orange dots and rings, which stay distinguishable in greyscale and for rea
 colour blindness.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Mapping
 from html import escape

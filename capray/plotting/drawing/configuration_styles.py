@@ -6,8 +6,6 @@ and the marker that are used least, which depends on the other configurations of
 configurations of one product share a colour where the palette is too small to separate them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LINES

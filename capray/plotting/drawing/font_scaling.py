@@ -5,8 +5,6 @@ A callback therefore scales every text and every gap between the panels by the s
 figure grows with them. If the user has set a width or a height, the panels take what remains.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

@@ -8,8 +8,6 @@ each panel. The traces therefore have explicit colours, and a callback reassigns
 whenever the colorway or the template changes.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any

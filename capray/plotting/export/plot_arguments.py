@@ -3,8 +3,6 @@
 The file holds only data, so exporting another person's results runs none of their code.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from pathlib import Path

@@ -5,8 +5,6 @@ that. A file with this name may already exist. It could hold the user's own data
 one of a sweep's HTML pages.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The package has the font Liberation Sans built in, so text survives on a machine without fonts.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

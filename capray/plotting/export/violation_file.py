@@ -1,7 +1,5 @@
 """Write the figure of `capray check --figure` to a file."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

@@ -7,8 +7,6 @@ layout has columns for the anomalies, and the narrow layout writes them below th
 come from `plotting/headline_figure/summary_by_database.py`, and the texts from `plotting/headline_figure/cells.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from statistics import fmean
 from textwrap import wrap

@@ -6,8 +6,6 @@ the lines, and `plot_frame.py` draws them as it draws all curves. In the report,
 tooltip with its interval, and a click lists its trials.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

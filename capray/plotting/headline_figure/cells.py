@@ -1,7 +1,5 @@
 """Write the texts for each configuration in the bar figure of a sweep and in its table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from statistics import fmean
 

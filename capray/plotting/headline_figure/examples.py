@@ -6,8 +6,6 @@ as in `Variant(about={"cap": "CP"})`. If the declared class is empty, the config
 without naming a class.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capray.common.theme import percent

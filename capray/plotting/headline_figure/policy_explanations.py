@@ -4,8 +4,6 @@ The dot figure shows the line below the configuration's name. Each database's pr
 explanations, each with a condition on the measurements, and the first match is used.
 """
 
-from __future__ import annotations
-
 from capray.common.theme import format_duration
 from capray.policies.profiles import registered_profile
 from capray.replica.partition_facts import PartitionFacts

@@ -3,8 +3,6 @@
 The terminal, the report and the README put these sentences below their tables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from capray.common.theme import bracket_qualifier, name_or_count_configurations, percent

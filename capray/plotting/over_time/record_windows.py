@@ -5,8 +5,6 @@ with three differences. The intervals can have any length, they begin at the sta
 they include the requests that fail while the cluster boots.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 

@@ -5,8 +5,6 @@ of its availability, and a last panel shows the stale reads. Every panel has one
 under which the caller passed records.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from textwrap import wrap

@@ -3,8 +3,6 @@
 The caption states the cluster size, the partition and the workload, and what the figure leaves out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple

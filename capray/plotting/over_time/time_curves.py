@@ -6,8 +6,6 @@ configuration. Its rows show each side's availability, with separate lines for r
 the stale reads. `time_svg.py` draws it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

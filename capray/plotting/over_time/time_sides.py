@@ -5,8 +5,6 @@ the trial's record. That order can differ between seeds. Each trial's sides are 
 before its counts are added to those of other trials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Store a script's own Plotly figures in a results directory, from which the report reads them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

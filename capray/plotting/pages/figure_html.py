@@ -4,8 +4,6 @@ plotly does not wrap long titles. The title and the subtitle are therefore remov
 and written as HTML, which wraps to any window width.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Mapping, Sequence

@@ -8,8 +8,6 @@ The page draws a figure only when the figure is about to scroll into view, or be
 figure's box has its final height from the start, so that the layout does not shift.
 """
 
-from __future__ import annotations
-
 import base64
 import html
 import json

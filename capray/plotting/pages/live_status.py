@@ -1,7 +1,5 @@
 """The status line of a live report, which says how far its sweep is and whether it still runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -4,8 +4,6 @@ A page never offers the command that a manifest records. That command may name a
 which the reader lacks, it omits private values, and its `--fresh` would delete the results.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Write an experiment's main figure with its caption as a page that opens offline."""
 
-from __future__ import annotations
-
 from html import escape
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Render a figure's values as a folded table, for readers who cannot point at a marker."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow

@@ -5,8 +5,6 @@ requests over time, a table of the metrics that have values, and the command tha
 trial.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from html import escape

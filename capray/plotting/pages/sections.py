@@ -4,8 +4,6 @@ These are the caption of a figure, the instructions for reproducing the results,
 definitions of the metrics.
 """
 
-from __future__ import annotations
-
 import html
 import json
 from collections.abc import Mapping, Sequence

@@ -5,8 +5,6 @@ results in capray's repository also have an `answer.txt` and a `plot.svg`. The J
 hold the digest of the results that they were computed from, so outdated files are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from collections.abc import Sequence

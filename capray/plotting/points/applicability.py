@@ -4,8 +4,6 @@ A result column holds a zero in both cases, so summaries and figures call these 
 they show a zero.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

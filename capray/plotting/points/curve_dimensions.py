@@ -6,8 +6,6 @@ is a dimension too. `curves/axes.py` gives each dimension a role in a figure: th
 the lines or the panels.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean

@@ -11,8 +11,6 @@
 Trials that have no value for another reason are counted, so that a figure can say how many.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import median
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Read the facts about a configuration that its sweep declares, and that result rows lack."""
 
-from __future__ import annotations
-
 from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.measures.directions import DECLARATION_SUFFIX

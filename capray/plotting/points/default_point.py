@@ -1,7 +1,5 @@
 """Choose the point of a sweep that its report and its figures show first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row

@@ -4,8 +4,6 @@ A column consists of a metric and, optionally, a phase, a side of the partition 
 request. The metric's own words come from its definition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from capray.common.plain_data import Row

@@ -4,8 +4,6 @@ Summaries and figures show means. If nine trials fail over and one does not, the
 of them, so such trials are also shown one by one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -6,8 +6,6 @@ nodes, as in `n0n1`. `capray.measures.side_names` defines the order and the name
 sees.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

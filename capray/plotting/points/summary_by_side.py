@@ -1,7 +1,5 @@
 """Summarize the availability, stale reads and lost writes of each side of a partition."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ retransmissions, so the time to converge is a sawtooth whose teeth grow with the
 A line through a few durations would suggest values that no trial has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 

@@ -5,8 +5,6 @@ pool would import the user's script again on some versions of Python, and its wo
 behind if the report's process were killed. Ray is not used, because `capray report` needs none.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

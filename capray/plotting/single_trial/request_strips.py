@@ -5,8 +5,6 @@ request's outcome, and labels above a strip name the periods of unavailability o
 `capray.explaining.trial.summary` provides the outcomes and the summary sentence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LIGHT, format_count

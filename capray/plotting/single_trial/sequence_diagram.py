@@ -5,8 +5,6 @@ microsecond and a minute are both legible, and every label has a row of its own,
 overlap, even on a phone. `capray.addons.searching.diagram` chooses the events of a counterexample.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from html import escape

@@ -5,8 +5,6 @@ Dropped and delayed messages are short stubs. The messages come from `Record.tra
 only the time interval that the scenario asked to trace.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Sequence

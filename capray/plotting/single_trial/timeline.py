@@ -5,8 +5,6 @@ which reads are stale and which writes are lost. The design follows Jepsen's tim
 plots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import groupby, pairwise
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ follow it, and the last arrow returns to the first card. `capray.explaining.viol
 provides the text.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@
 axis shows only the order of events, so that a millisecond and a minute are both legible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from html import escape
 from typing import NamedTuple

@@ -5,8 +5,6 @@ the median of the simulated trials, and a line shows their range. Each trial on 
 diamond. experiments/planned_restarts.py uses this figure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from itertools import groupby
 from statistics import median

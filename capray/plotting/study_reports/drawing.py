@@ -4,8 +4,6 @@ The module provides panels and scatter traces with confidence intervals. It also
 figures: simulated values beside published values, and a table of coloured cells.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 

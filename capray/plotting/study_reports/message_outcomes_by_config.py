@@ -4,8 +4,6 @@ A message arrived, was acknowledged and then lost, or was never acknowledged. Th
 dots and the dimensions of `headline_figure/dots.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ first figure at the top. The other figures and sections follow, and the reading 
 details come last.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Each marker is one trial on real servers, and its vertical line is the range of 
 A bound is a bar with an arrow. experiments/differential.py uses this figure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from html import escape
 from textwrap import wrap

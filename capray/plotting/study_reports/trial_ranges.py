@@ -5,8 +5,6 @@ loss. An `Answer` is a study's summary of one metric. The answers here come from
 which adds the minimum and the maximum as the fields `least` and `most`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal
 from textwrap import wrap

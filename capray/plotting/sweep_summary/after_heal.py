@@ -1,7 +1,5 @@
 """Write the opening lines of a summary on what happened after the faults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.common.plain_data import Row

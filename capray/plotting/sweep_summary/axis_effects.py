@@ -18,8 +18,6 @@ that differ most. If an axis changed the time to converge and the sweep has few 
 a sentence warns that other durations can reverse the effect.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations, pairwise

@@ -4,8 +4,6 @@ A point is one configuration at one cluster size and one partition duration. The
 axes are part of a configuration's name. The terminal and the report both show this table.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby

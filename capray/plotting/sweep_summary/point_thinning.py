@@ -4,8 +4,6 @@ Each numeric axis keeps its two ends and evenly spaced values between them. The 
 configurations have no order, so none of their values can stand for another, and all are kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

@@ -6,8 +6,6 @@ conditions. They never interpret the table, because a generated comparison or tr
 sweeps for which it was written.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """State what a sweep's specification asked for: its trials, its workload and its other faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.plain_data import Row

@@ -4,8 +4,6 @@ An operation has a query round (`Ask`, `Newest`) and a store round (`Store`, `St
 version for many writers by Lynch and Shvartsman (1997).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.replica import ACK, READ, RESPONSE, WRITE, Message

@@ -1,7 +1,5 @@
 """The profile of the ABD quorum register."""
 
-from __future__ import annotations
-
 from capray.replica.partition_facts import MAJORITY_HAS_QUORUM
 from capray.replica.profile import DatabaseProfile
 

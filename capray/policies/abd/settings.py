@@ -4,8 +4,6 @@ The settings have a module of their own, because mypyc compiles `replica.py` and
 msgspec struct.
 """
 
-from __future__ import annotations
-
 from capray.replica import Settings
 
 

@@ -30,8 +30,6 @@ A node with an empty disk refuses to start under its old name (Gossiper.isSafeFo
 `replica.py` lists the simplifications.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

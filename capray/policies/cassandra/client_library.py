@@ -26,8 +26,6 @@ Simplifications:
   heartbeats.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated, Any
 

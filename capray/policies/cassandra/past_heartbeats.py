@@ -6,8 +6,6 @@ and about 1.4 rounds on 30. This module finds it by spreading one node's heartbe
 Gossiper.GossipTask, which is far cheaper than simulating the cluster's past.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import cache
 

@@ -6,8 +6,6 @@ All replicas of a token range build a Merkle tree. The range's owner compares th
 (repair.RepairSession). The class names are those of Cassandra 5.0.
 """
 
-from __future__ import annotations
-
 from capray.policies.cassandra.messages import (
     Row,
     StreamedRows,

@@ -3,8 +3,6 @@
 The defaults come from conf/cassandra.yaml and the CQL table options of Apache Cassandra 5.0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 

@@ -10,8 +10,6 @@ slot. A place is the number of a token on the ring, and identifies the range tha
 - A node that replaces another node takes that node's slot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache, lru_cache
 from itertools import chain, islice

@@ -5,8 +5,6 @@ databases share. A database's own libraries are the tuple `LIBRARIES` in its par
 first of them is its default. A scenario names a custom library as `package.module:Class`.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from capray.errors import InputError, invalid_value, unknown_name

@@ -17,8 +17,6 @@ Simplifications:
   is longer than the clients wait.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.clients.base import Library, Time

@@ -8,8 +8,6 @@ The base class also implements read-modify-write updates and increments. To add 
 module in this package and list it in `capray/policies/clients/__init__.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Annotated, Any, ClassVar

@@ -20,8 +20,6 @@ Simplifications:
 - The SSL negotiation and the startup packet take one round trip together.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Any, ClassVar, Literal
 

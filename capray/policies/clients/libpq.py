@@ -16,8 +16,6 @@ Simplifications:
 - All requests of a client share one connection, because they rarely overlap.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from msgspec import Meta

@@ -1,7 +1,5 @@
 """The request and response messages between a remote client and a server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.replica.messages import READ, RESPONSE, WRITE, Message, Request

@@ -10,8 +10,6 @@ capray/policies/common/expiring_keys.py.
 - A paused client cannot give its lock up, so it may still count as the holder after the TTL.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

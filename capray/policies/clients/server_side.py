@@ -5,8 +5,6 @@ into an `Answer` message. A client that disconnects gets no response, although i
 take effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Every response of the API server carries the whole `ClusterState`, and the API s
 each change to all nodes, which stands for the watches of the instance managers and of kube-proxy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -4,8 +4,6 @@ Fields with names such as `number` and `enabled` are listed with their parent, b
 searches the files for every name in this table.
 """
 
-from __future__ import annotations
-
 from capray.policies.common.render_config_files import Files
 from capray.policies.postgres.config_keys import SERVER
 

@@ -1,7 +1,5 @@
 """The times that CloudNativePG needs to replace an isolated primary, and to stop that primary."""
 
-from __future__ import annotations
-
 from capray.policies.cloudnativepg.control_plane import NODE_MONITOR_PERIOD_US
 from capray.policies.cloudnativepg.kubelet import API_CHECK_US, INSTANCE_CHECK_US, PROBE_PERIOD_US
 from capray.policies.cloudnativepg.operator import STATUS_TIMEOUT_US

@@ -30,8 +30,6 @@ Simplifications:
   primary.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.cloudnativepg import api

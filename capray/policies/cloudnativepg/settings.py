@@ -1,7 +1,5 @@
 """The settings of the `cloudnativepg` policy."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Annotated, ClassVar, Literal
 

@@ -7,8 +7,6 @@ holder, because they apply the same log. An owner's fencing token is the log pos
 owner joined the queue, so a later holder has a higher token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

@@ -10,8 +10,6 @@ token. A lock shares its name with ordinary keys, so an existing key cannot be l
 overwrites a lock.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 HELD = "the lock is held by another"

@@ -5,8 +5,6 @@ module, their models can keep that shape. A thread yields a `Wait` and is resume
 value, or with None after a timeout.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Generator, Hashable
 from typing import Any, NamedTuple

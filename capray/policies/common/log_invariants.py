@@ -6,8 +6,6 @@ where its replicas keep their logs, by overriding `watch` and `describe`. Each c
 entries that have changed, so a long log costs no more than a short one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any, ClassVar, NamedTuple

@@ -9,8 +9,6 @@ and its deleted_at is the time of the deletion on the coordinator's clock, from 
 gc_grace_seconds count. In a live cell, deleted_at is 0.
 """
 
-from __future__ import annotations
-
 import zlib
 from functools import lru_cache
 from typing import Any

@@ -6,8 +6,6 @@ leaf's hash is the XOR of its rows' hashes (MerkleTree.TreeRange.addHash), and a
 computed from its two children.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 

@@ -9,8 +9,6 @@ A setting that describes the topology (such as which node is the primary) or the
 line. The lines follow the sample files and manuals that each policy's `settings.py` cites.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from functools import cache

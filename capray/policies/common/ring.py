@@ -9,8 +9,6 @@ with `initial_token`, as in the runs measured on real servers. Several tokens pe
 nodes) are random, as in dht.BootStrapper.getRandomTokens.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from functools import lru_cache

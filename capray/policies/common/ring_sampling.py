@@ -1,7 +1,5 @@
 """Warnings about results that depend on where a few keys or tokens happen to lie on a ring."""
 
-from __future__ import annotations
-
 # The share of the keys that one side can serve has a standard error of up to 0.5 / sqrt(keys),
 # which is 5 percentage points for this many keys.
 ENOUGH_KEYS = 100

@@ -4,8 +4,6 @@ In all messages, `id` is the number of the request on the client's node. `connec
 connection that carries the message and its response. Source: PostgreSQL manual, 55.2.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.replica import READ, RESPONSE, WRITE, Message

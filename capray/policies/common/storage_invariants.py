@@ -4,8 +4,6 @@ A promise or an acknowledgement that is not yet on disk does harm only if the po
 moment. These invariants compare it with the disks at once, so they need no power loss.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar

@@ -6,8 +6,6 @@ same point of its cycle in every seed. The result would then depend on when the 
 A scripted trial has no such phases, because its author times each step (`Replica.is_scripted`).
 """
 
-from __future__ import annotations
-
 from capray.replica import Replica, Stream
 
 

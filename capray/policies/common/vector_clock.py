@@ -11,8 +11,6 @@ the later write therefore supersedes the earlier write, as in the Dynamo paper. 
 vectors (Preguica et al. 2010) would avoid that, and are not modelled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from operator import itemgetter
 from typing import Any

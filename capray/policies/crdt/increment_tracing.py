@@ -5,8 +5,6 @@ reached each replica. A trace of the increments therefore travels beside the sta
 never reads the trace, and the trace does not count toward a message's size.
 """
 
-from __future__ import annotations
-
 # For each node: (node, index of the first increment, the increments as (timestamp, value)).
 Trace = tuple[tuple[int, int, tuple[tuple[int, int], ...]], ...]
 

@@ -1,7 +1,5 @@
 """The profile of the CRDT store."""
 
-from __future__ import annotations
-
 from capray.replica.partition_facts import BOTH_SIDES_WRITE
 from capray.replica.profile import DatabaseProfile
 

@@ -4,8 +4,6 @@ The defaults come from INRIA RR-7506 (2011), Shapiro et al. (SSS 2011), Almeida,
 (JPDC 2018), and Akka Distributed Data 2.6.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta

@@ -3,8 +3,6 @@
 The joins and the write operations themselves are in `types.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

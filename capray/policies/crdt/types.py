@@ -11,8 +11,6 @@ numbered as in arXiv:1603.01529).
   the delta. The same types therefore serve for replication by state and by delta.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.common import vector_clock

@@ -4,8 +4,6 @@ Message sizes are nominal. A value with its headers counts as 100 bytes, and eac
 clock counts as 20 bytes.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.common.vector_clock import Clock, Version

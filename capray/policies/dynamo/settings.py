@@ -1,7 +1,5 @@
 """The settings of the `dynamo` policy, with defaults from DeCandia et al., "Dynamo" (SOSP 2007)."""
 
-from __future__ import annotations
-
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta

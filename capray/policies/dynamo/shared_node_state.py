@@ -4,8 +4,6 @@ The state consists of the node's versions of each key, its key ranges and its fa
 Versions with concurrent vector clocks are kept side by side as siblings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capray.policies.common import ring, vector_clock

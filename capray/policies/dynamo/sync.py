@@ -6,8 +6,6 @@ leaves that differ. Unlike in the paper, a whole tree travels in one message ins
 level.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections import defaultdict
 

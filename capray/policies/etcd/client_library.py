@@ -28,8 +28,6 @@ Simplifications:
 - A key with a TTL is written with one request. The real client requests a lease first.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

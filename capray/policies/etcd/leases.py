@@ -13,8 +13,6 @@ holder has died therefore survives a leader change. This module uses no messages
     lessor.revoke(7)                    # applied from the log; returns the keys to delete
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from capray.replica import NEVER_US

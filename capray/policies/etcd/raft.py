@@ -22,8 +22,6 @@ To transfer leadership, the leader stops taking proposals, brings the target up 
 to start an election at once (thesis, section 3.10).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.etcd.raft_election import FOLLOWER, LEADER, Elections, Host

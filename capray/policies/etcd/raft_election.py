@@ -7,8 +7,6 @@ As in etcd, time is counted in ticks of one heartbeat interval. If `election_tim
 the election timeout uses a separate timer instead, as in the paper.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Protocol
 

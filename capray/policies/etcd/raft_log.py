@@ -5,8 +5,6 @@ start at 1. `offset` is the index of the last compacted entry, so entry i is `en
 1]`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.policies.etcd.raft_messages import Entry

@@ -8,8 +8,6 @@ The write-ahead log holds `HardState`, `Committed`, entries (stored as the `Appe
 them) and snapshots (stored as their `InstallSnapshot`).
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 import msgspec

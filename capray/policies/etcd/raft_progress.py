@@ -5,8 +5,6 @@ sends one append per heartbeat interval until one is accepted. In the replicate 
 appends up to a limit. In the snapshot state, it sends no appends until the snapshot has arrived.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 import msgspec

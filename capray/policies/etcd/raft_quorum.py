@@ -4,8 +4,6 @@ It follows the `quorum` package of etcd-io/raft, and sections 5.2 to 5.4 and 6 o
 (Ongaro and Ousterhout, ATC 2014).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from capray.replica import majority

@@ -11,8 +11,6 @@ a random time within one heartbeat interval, it announces the role `doomed`. The
 shifted by `heard_after`, so that on average it begins when the heartbeats arrive.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Literal
 
 from capray.policies.etcd.raft_messages import NONE, Entry, HardState, Heartbeat

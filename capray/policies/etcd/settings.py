@@ -4,8 +4,6 @@ The defaults come from server/embed/config.go, server/etcdserver/{server,raft,v3
 server/etcdserver/api/rafthttp/peer.go of etcd 3.4 and 3.5, and from Config in etcd-io/raft.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta

@@ -14,8 +14,6 @@ The sources are Metadata and NetworkClient (leastLoadedNode, DefaultMetadataUpda
 - If two responses disagree, the one with the newer leader epoch wins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Any, Protocol

@@ -1,7 +1,5 @@
 """A Kafka client process, which runs either on a cluster node or on a separate machine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capray.policies.kafka.client import Client, RequestListener

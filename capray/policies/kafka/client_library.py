@@ -12,8 +12,6 @@ Simplifications:
 - A produce request or a fetch names a single topic partition.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.clients.base import Library

@@ -13,8 +13,6 @@ handleTimedOutRequests, handleTimedOutConnections), ClusterConnectionStates and 
   connection is ready once the peer has responded to ApiVersions, which a follower's thread skips.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import cache
 from itertools import islice

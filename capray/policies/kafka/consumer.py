@@ -13,8 +13,6 @@ The sources are KafkaConsumer, Fetcher and SubscriptionState.
   moves back without reporting an error.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -5,8 +5,6 @@ A broker also asks for its controlled shutdown in its heartbeats.
 The sources are NodeToControllerChannelManager and BrokerLifecycleManager.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

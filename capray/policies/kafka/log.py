@@ -4,8 +4,6 @@ The log holds record batches by offset. It also remembers each idempotent produc
 in order to detect duplicates and gaps in their sequence numbers.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import deque
 from operator import attrgetter

@@ -5,8 +5,6 @@ They follow the schemas in Kafka's clients module (common/message). Each message
 `error` is the error's name in Kafka's protocol, or "" on success.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from capray.policies.kafka.kraft.metadata import Entry, Partition

@@ -6,8 +6,6 @@
   lost earlier batches, the sequence numbers restart in a new producer epoch.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

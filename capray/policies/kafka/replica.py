@@ -35,8 +35,6 @@ Simplifications:
   returns no records and no error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -3,8 +3,6 @@
 The names are those of Kafka's configuration, with underscores for dots and without `.ms`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import Annotated, ClassVar, Literal

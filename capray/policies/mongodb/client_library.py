@@ -14,8 +14,6 @@ Simplifications:
   nearest members at random, whereas a real driver picks the less busy of two members.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.clients.base import Library

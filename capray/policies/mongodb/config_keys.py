@@ -1,7 +1,5 @@
 """The configuration lines of MongoDB and its drivers for each of the policy's settings."""
 
-from __future__ import annotations
-
 from capray.policies.common.render_config_files import Files, Line
 
 FILES: Files = {

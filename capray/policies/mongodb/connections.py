@@ -7,8 +7,6 @@ Sources: the server's executor/connection_pool.cpp and the drivers' specificatio
 Monitoring and Pooling".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

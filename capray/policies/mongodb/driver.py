@@ -15,8 +15,6 @@ Consistency", "Connection Monitoring and Pooling" and "Server Discovery and Moni
 handling).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any

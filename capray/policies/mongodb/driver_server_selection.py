@@ -14,8 +14,6 @@ Sources: PyMongo 4 (monitor.py, topology.py) and the drivers' specifications "Se
 Monitoring", "Server Monitoring", "Server Selection" and "Max Staleness".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from capray.policies.mongodb.connections import CLOSED, Alarm, PeerConnections

@@ -4,8 +4,6 @@ Every request is a `Question` and every response is an `Answer`. Both name their
 carry a sequence number, which connections.py uses to match a response to its request.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

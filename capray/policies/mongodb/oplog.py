@@ -11,8 +11,6 @@ Sources: "Oplog Entry Application" and "Rollback: Recover To A Timestamp" in rep
 "Rollbacks During Replica Set Failover" and "Journaling" in the MongoDB 8.0 manual.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from operator import attrgetter

@@ -7,8 +7,6 @@ The defaults come from the server's repl_set_config.idl and repl_server_paramete
 drivers' specification "URI Options" and from PyMongo 4.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 

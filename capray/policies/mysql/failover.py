@@ -20,8 +20,6 @@ The same operator carries out switchovers (source_switchover.py), even without `
 The steps follow manual 19.4.8. The operator's period and quorum were chosen for capray.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.mysql.messages import GtidSet, Handover, HandoverEnded, Poll, Status

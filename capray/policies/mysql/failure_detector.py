@@ -8,8 +8,6 @@ member expels the suspects whose member_expel_timeout has passed, provided that 
 majority. The default timeout of 5 s therefore has the same effect as a timeout of 15 s.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from capray.replica import Replica

@@ -9,8 +9,6 @@
   (lock0wait.cc, manual 17.7.5.2).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass

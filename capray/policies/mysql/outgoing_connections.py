@@ -31,8 +31,6 @@ which a quarter were reads. The times to converge count from the command that re
 Sources: sender_task and tcp_reaper_task in xcom_transport.cc, and reply_handler_task in xcom_base.cc.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple

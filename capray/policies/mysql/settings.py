@@ -1,7 +1,5 @@
 """The settings of the `mysql` policy, with the names and defaults of MySQL 8.4's variables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, Any, ClassVar, Literal
 

@@ -21,8 +21,6 @@ Sources: proposer_task, get_xcom_message, find_value, wakeup_delay and getstart 
 xcom_statistics.cc, and xcom_profile.h.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable
 from statistics import median_low

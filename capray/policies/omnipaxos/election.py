@@ -10,8 +10,6 @@ version 0.2.2 (ballot_leader_election.rs). `PaperElection` follows the paper's a
 (haraldng/omnipaxos-artifacts, ble.rs) and published accounts of the paper.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from capray.policies.omnipaxos.messages import NO_BALLOT, Ballot, HeartbeatReply

@@ -5,8 +5,6 @@ log are given as lengths. The source is haraldng/omnipaxos 0.2.2 (storage/mod.rs
 internal_storage.rs). As in the library's default, the log is never compacted.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.omnipaxos.messages import (

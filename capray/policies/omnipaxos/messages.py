@@ -4,8 +4,6 @@ A ballot is a number and the node that owns it, so ballots are unique and totall
 message's size is nominal: a header plus 64 bytes per log entry, as in the etcd policy.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

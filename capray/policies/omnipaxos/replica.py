@@ -29,8 +29,6 @@ Simplifications:
   because the paper's text was not available.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.omnipaxos.election import Election, PaperElection

@@ -6,8 +6,6 @@ connection, so a silent connection indicates a network partition. The server the
 connection, which discards unsent data, and reconnects.
 """
 
-from __future__ import annotations
-
 from capray.policies.omnipaxos.settings import OmniPaxosSettings
 from capray.replica import Message, Replica
 

@@ -4,8 +4,6 @@ The sources are haraldng/omnipaxos 0.2.2 (ClusterConfig and ServerConfig in omni
 examples/kv_store) and the paper's artifact (haraldng/omnipaxos-artifacts, branch pc).
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta

@@ -1,7 +1,5 @@
 """The configuration lines of Patroni for each of the policy's settings."""
 
-from __future__ import annotations
-
 from capray.policies.common.render_config_files import Files, Line, renamed_line
 from capray.policies.postgres.config_keys import SERVER
 

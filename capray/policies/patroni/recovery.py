@@ -1,7 +1,5 @@
 """Describe what a Patroni member still has to do after a fault."""
 
-from __future__ import annotations
-
 from capray.policies.patroni.agent import Agent
 from capray.policies.patroni.members import LEADER
 from capray.policies.postgres.recovery import background_work, server_work

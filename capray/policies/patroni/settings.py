@@ -1,7 +1,5 @@
 """The settings of the `patroni` policy: Patroni's dynamic configuration, and PostgreSQL's own."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 

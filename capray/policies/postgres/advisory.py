@@ -6,8 +6,6 @@ first TCP keepalive probe is sent only after two hours (tcp_keepalives_idle).
 Sources: PostgreSQL manual 13.3.5, and 53.1 (a session ends with its connection).
 """
 
-from __future__ import annotations
-
 from capray.policies.common.distributed_locks import Grant, Locks
 from capray.replica import Replica, Request
 

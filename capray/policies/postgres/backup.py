@@ -9,8 +9,6 @@
 Sources: pg_basebackup.c and basebackup.c of PostgreSQL 15, and manual 55.4 (BASE_BACKUP).
 """
 
-from __future__ import annotations
-
 from capray.policies.common.generator_threads import FOREVER, Thread, Threads, Wait, sleep
 from capray.policies.postgres.server import PRIMARY, Server
 from capray.policies.postgres.wal import Entry, Fork

@@ -1,7 +1,5 @@
 """The configuration lines of PostgreSQL and repmgr for each of the policy's settings."""
 
-from __future__ import annotations
-
 import re
 
 from capray.policies.common.render_config_files import Files, Line

@@ -1,7 +1,5 @@
 """Describe what a PostgreSQL server still has to do after a fault, whichever tool manages it."""
 
-from __future__ import annotations
-
 from capray.policies.postgres.senders import Obstacle
 from capray.policies.postgres.server import PROMOTING, STANDBY, STOPPING, Server
 from capray.replica import PendingWork

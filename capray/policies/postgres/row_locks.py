@@ -17,8 +17,6 @@ were committed. A queue would commit nearly all of them.
 Sources: heapam.c and README.tuplock of PostgreSQL 15.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

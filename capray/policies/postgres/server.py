@@ -13,8 +13,6 @@ with `fsync = off` a sync by an etcd member on the same node also syncs the WAL.
 Sources: PostgreSQL manual 27.2 (log shipping), 27.3 (failover), 26.3.5 (timelines), and pg_rewind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

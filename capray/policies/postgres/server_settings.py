@@ -1,7 +1,5 @@
 """The settings of a PostgreSQL server, shared by the `postgres` and `patroni` policies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, Literal
 

@@ -1,7 +1,5 @@
 """The settings of the `postgres` policy, in which an operator or repmgr performs the failover."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 

@@ -3,8 +3,6 @@
 A standby's name is its node index. Sources: syncrep.c and syncrep_gram.y of PostgreSQL 15.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

@@ -5,8 +5,6 @@ Sources: PostgreSQL 15 manual 30 (WAL), 26.3.5 (timelines) and 55.4 (streaming r
 protocol).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import zip_longest
 from typing import Any

@@ -1,7 +1,5 @@
 """The profile of a single SQL server."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from capray.policies.common.transactions.safety import TRANSACTION_SAFETY

@@ -21,8 +21,6 @@ Simplifications:
 - All commands of one client to one server share a connection, because they rarely overlap.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal, NamedTuple
 
 from capray.policies.clients.base import Time

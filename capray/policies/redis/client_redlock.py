@@ -11,8 +11,6 @@ Simplifications:
 - Requests other than lock requests always go to the first server.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -7,8 +7,6 @@ Sources: replication.c (PSYNC, REPLCONF ACK) and sentinel.c (PING, INFO, hello,
 is-master-down-by-addr, SLAVEOF) of Redis 7.0.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, NamedTuple
 
 from capray.replica import ACK, WRITE, Message, messages_in

@@ -5,8 +5,6 @@ Two nodes have several TCP connections, each named after its purpose and the nod
 instanceLink in sentinel.c of Redis 7.0.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 from capray.replica import LONG_AGO_US, Message, Replica

@@ -45,8 +45,6 @@ Simplifications:
   makes them forget only the removed node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, ClassVar

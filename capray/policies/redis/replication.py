@@ -23,8 +23,6 @@ Sources: replication.c, flushAppendOnlyFile in aof.c and processCommand in serve
 and "Redis replication" in its documentation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

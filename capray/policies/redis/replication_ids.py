@@ -7,8 +7,6 @@ replica can resynchronize partially, and which writes a full resynchronization d
 Source: "Replication ID explained" in the Redis documentation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

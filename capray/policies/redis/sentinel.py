@@ -26,8 +26,6 @@ attempt. The real Sentinel repeats them at every tick, but all those copies arri
 Sources: sentinel.c of Redis 7.0 and "High availability with Redis Sentinel" in its documentation.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr

@@ -10,8 +10,6 @@ so a healthy Pub/Sub connection can be quiet. Each PONG therefore says when the 
 published, and the Sentinel uses that time to decide whether the Pub/Sub connection is idle.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from capray.policies.redis.messages import NOBODY, Ping, Subscribe

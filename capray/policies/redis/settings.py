@@ -6,8 +6,6 @@ as Jepsen tested it in 2013, set `down_after` to 5 s, `quorum` to 3, `failover_d
 SENTINEL_FAILOVER_MAX_RANDOM_DELAY in sentinel.c of version 2.6.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 

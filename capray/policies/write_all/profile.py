@@ -1,7 +1,5 @@
 """The profile of read-one/write-all replication."""
 
-from __future__ import annotations
-
 from capray.replica.partition_facts import always
 from capray.replica.profile import DatabaseProfile
 

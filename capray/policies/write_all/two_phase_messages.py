@@ -6,8 +6,6 @@ Obermarck 1986), an abort record need not be synced, and the coordinator remembe
 every participant has acknowledged it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

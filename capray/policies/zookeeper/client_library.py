@@ -26,8 +26,6 @@ Simplifications:
 - Watches are not modelled, so acquiring a lock is a single request.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

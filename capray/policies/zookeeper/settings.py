@@ -4,8 +4,6 @@ The defaults come from "Configuration Parameters" in the Administrator's Guide o
 from constants in the source code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar, Literal
 

@@ -6,8 +6,6 @@ messages here also carry the epoch, because two simulated servers share one conn
 them leads. Real ZooKeeper opens a new socket for each leader.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.common.distributed_locks import Line

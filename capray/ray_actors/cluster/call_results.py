@@ -1,7 +1,5 @@
 """Fetch the results of finished Ray calls, in a single round trip if the cluster is distant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any

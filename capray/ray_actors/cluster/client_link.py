@@ -6,8 +6,6 @@ calls fail. Every question to Ray also costs a round trip on this link, so anoth
 questions whose answers may be slightly stale.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ One cluster has many addresses: `auto`, the head's name, each of its IP addresse
 `ray://` beside that of its control store (GCS).
 """
 
-from __future__ import annotations
-
 import socket
 
 import psutil

@@ -4,8 +4,6 @@ A cluster can grow, shrink and fill up at any time, so the engines call `read_cl
 decide how much work to request.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from functools import lru_cache

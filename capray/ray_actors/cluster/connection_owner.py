@@ -5,8 +5,6 @@ use it. From that, it decides whether a request for an address keeps the connect
 is refused. `ray_cluster.py` makes the connections.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sized
 from typing import Protocol

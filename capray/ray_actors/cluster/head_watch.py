@@ -6,8 +6,6 @@ exits the process itself. If no sweep is running, the thread disconnects instead
 continues.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import sys

@@ -6,8 +6,6 @@ the driver where a task runs, so each worker stores the number of its current ta
 Running every pending task again instead would discard long trials on the healthy machines.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections.abc import Collection

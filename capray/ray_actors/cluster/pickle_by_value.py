@@ -7,8 +7,6 @@ files (`sent_files.py`) travel by name. Importing the module changes how every `
 pickled, so that its policy and its custom faults go along.
 """
 
-from __future__ import annotations
-
 import copyreg
 import pickle
 import sys

@@ -1,7 +1,5 @@
 """Choose the machine of an actor or task, and return the Ray options that start it there."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import ray

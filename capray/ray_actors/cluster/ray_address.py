@@ -1,7 +1,5 @@
 """Decide which Ray cluster an address means, without importing Ray."""
 
-from __future__ import annotations
-
 import os
 import socket
 

@@ -3,8 +3,6 @@
 This module does not import Ray.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -6,8 +6,6 @@ Instead, the driver keeps a key on the head while it wants its tasks, and each t
 key before it begins. A task that has already begun runs to its end.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from functools import partial

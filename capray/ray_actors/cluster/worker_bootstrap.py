@@ -4,8 +4,6 @@ A worker may have another version of capray, or none. `worker_code.py` therefore
 functions by value, and this module must import only the standard library when it loads.
 """
 
-from __future__ import annotations
-
 import hashlib
 import inspect
 import os

@@ -6,8 +6,6 @@ itself, so every worker also compares the digest of its sources with the driver'
 trial. `worker_bootstrap.py` is the workers' side.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

@@ -6,8 +6,6 @@ cluster, so this module looks for processes that have ended without ever connect
 their errors to the file raylet.err, which capray can read only on the driver's machine.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from contextlib import suppress

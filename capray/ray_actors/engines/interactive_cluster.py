@@ -5,8 +5,6 @@ background workload, and virtual time passes only in `write`, `read`, `delete` a
 engines `local` and `actors` produce the same record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import wraps
 from typing import Any, Self

@@ -5,8 +5,6 @@ have finished in the tasks, because they need the messages that those runs recor
 messages). `mixed_engine.py` chooses the trials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import Any

@@ -3,8 +3,6 @@
 `capray choose`, searches and sweeps with `--on-actors sample` use it. It must not import Ray.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection, Iterable
 from typing import Final

@@ -3,8 +3,6 @@
 This module imports Ray only when it connects, because the import takes about a second.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Generator, Iterable, Iterator, Sized
 from typing import Any, Self

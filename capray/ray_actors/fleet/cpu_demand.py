@@ -9,8 +9,6 @@ start twice as many machines as the fleets need. The task is never cancelled (se
 it can outlast the need for it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import ray

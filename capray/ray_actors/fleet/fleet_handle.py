@@ -8,8 +8,6 @@ A fleet without a reservation begins as READY. From any state, `close` leads to 
 leads back to the beginning.
 """
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from enum import Enum, auto

@@ -5,8 +5,6 @@ fleets to request, and decides again whenever the work or the cluster changes. `
 computes the resources of each fleet, and `fleet_run.py` distributes the trials.
 """
 
-from __future__ import annotations
-
 import secrets
 import time
 from collections import Counter

@@ -6,8 +6,6 @@ the machines, and an autoscaler sees the groups that are pending. Every bundle o
 CPUs, so that no actor runs on a machine without CPUs and no fraction of a CPU is lost to tasks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from math import ceil
 from typing import NamedTuple

@@ -5,8 +5,6 @@ Hundreds of waiting actors would take most of the CPU time from those that are s
 actor instead waits inside a call, for the lock on a file. The lock also ends if its owner dies.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from contextlib import suppress

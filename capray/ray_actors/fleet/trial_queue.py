@@ -5,8 +5,6 @@ Fleets that have not started yet take part in the deal, and their trials stay in
 fleet would otherwise take all the expensive ones.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 from dataclasses import dataclass

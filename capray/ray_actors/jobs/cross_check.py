@@ -6,8 +6,6 @@ second run need far fewer turns. The second run computes no metrics, because equ
 equal metrics. This module must not import Ray, because the first runs begin before Ray starts.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Iterable, Iterator

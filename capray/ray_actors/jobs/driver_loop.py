@@ -1,7 +1,5 @@
 """The driver's loop, which waits for Ray's tasks and actors and yields the trials that they finish."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Protocol

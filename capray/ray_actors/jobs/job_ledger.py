@@ -4,8 +4,6 @@ An engine ends when it has no pending Ray call, so a fault in its scheduling wou
 like success. A sweep would then be marked complete although trials are missing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 

@@ -11,8 +11,6 @@ Linux. They have no connection to Ray, whose threads and sockets would not survi
 middle of a trial.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

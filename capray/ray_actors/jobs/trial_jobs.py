@@ -5,8 +5,6 @@ the caller's function `then` to the record. An exception in a policy or in `then
 `TrialFailure`, so that one trial cannot stop the others. The module must not import Ray.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, NamedTuple, Protocol, runtime_checkable

@@ -7,8 +7,6 @@ PyThreadState_SetAsyncExc, which interrupts any loop in Python. macOS and Window
 another thread's CPU time, so the whole process's CPU time is used there.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import sys

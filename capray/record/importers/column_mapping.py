@@ -6,8 +6,6 @@ note, except for bookkeeping such as row numbers. `reject_unused_columns.py` rej
 an unused column might change the verdict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

@@ -12,8 +12,6 @@ Sources: the edn format specification (github.com/edn-format/edn); "The Reader" 
 what `prn` writes beyond the specification.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -7,8 +7,6 @@ usually rewritten to JSON and decoded by msgspec. All other lines go to the full
 and the result is always the same as with that parser.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple

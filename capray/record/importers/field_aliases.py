@@ -3,8 +3,6 @@
 The aliases are in lower case without punctuation, which is how `column_mapping.py` compares names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 FIELDS = ("process", "f", "key", "value", "result", "invoke", "complete", "type")

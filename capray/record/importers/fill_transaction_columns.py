@@ -5,8 +5,6 @@ histories of Elle's tests and of elle-cli have no `:f`, no `:process` or no invo
 three are supplied here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any

@@ -5,8 +5,6 @@ can have millions of events, which are processed fastest by column. A column is 
 array if a fast parser found only integers in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
 from typing import Any, NamedTuple

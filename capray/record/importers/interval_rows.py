@@ -6,8 +6,6 @@ The end time of an `info` operation becomes its deadline, because the operation 
 Porcupine's `Input` and `Output` may be maps that hold f, key and value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 

@@ -14,8 +14,6 @@ knossos.history (`complete` copies a read's result into its invocation, and `:in
 outcome).
 """
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence

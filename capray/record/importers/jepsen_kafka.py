@@ -11,8 +11,6 @@ The parts of one operation become concurrent operations. Each part gets its own 
 Source: jepsen.tests.kafka.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

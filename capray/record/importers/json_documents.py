@@ -4,8 +4,6 @@ The document can be an array, an object that contains an array, or a table that 
 `DataFrame.to_json` wrote with any `orient`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

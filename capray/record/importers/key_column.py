@@ -5,8 +5,6 @@ like a key if some value occurs with several kinds of operation, and if reads mo
 written under the same value.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -7,8 +7,6 @@ of MIT 6.824's labs and of Porcupine's key-value model; send, produce, poll, con
 Kafka's clients.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

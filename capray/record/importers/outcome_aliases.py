@@ -7,8 +7,6 @@ Sources: the classes of HTTP status codes (RFC 9110, section 15). Processes, gRP
 code 0 for success.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

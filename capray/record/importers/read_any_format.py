@@ -8,8 +8,6 @@ Sources: Jepsen's store directory (`history.edn`, `history.txt`, `test.jepsen`, 
 jepsen.util/log-op, which defines the columns of the console log and of `history.txt`.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json

@@ -5,8 +5,6 @@ operations differently, or the likely key of a history without keys. The user mu
 column or ignore it explicitly with `--columns`.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Collection, Mapping, Sequence
 from difflib import get_close_matches

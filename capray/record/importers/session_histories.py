@@ -10,8 +10,6 @@ transaction -1 marks an aborted write, and every key starts at 0); dbcop's histo
 that PolySI uses (events with `write`, `variable`, `value` and `success`, starting at 0).
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence

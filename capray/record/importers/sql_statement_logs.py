@@ -6,8 +6,6 @@ own (autocommit). Ids are compared within one client, because many test programs
 transactions of each client separately.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field

@@ -7,8 +7,6 @@ unit, fractional numbers are read as seconds with a note, and integers have the 
 unit.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

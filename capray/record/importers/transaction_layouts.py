@@ -5,8 +5,6 @@ column would lead nowhere. If only the steps are missing, every transaction woul
 history would satisfy every isolation level.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The settings of Cassandra that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.scenario.scenario import Scenario
 from capray.scenario.setting_rules import Rule, asks_at, lock_rule

@@ -1,7 +1,5 @@
 """The settings of PostgreSQL with CloudNativePG that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.cloudnativepg.settings import CloudNativePgSettings
 from capray.scenario.database_rules.postgres import SERVER_RULES
 from capray.scenario.setting_rules import Rule

@@ -1,7 +1,5 @@
 """The settings of the CRDT store that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.crdt.settings import CrdtSettings
 from capray.scenario.setting_rules import Rule
 

@@ -1,7 +1,5 @@
 """The settings of Dynamo that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.dynamo.settings import DynamoSettings
 from capray.scenario.setting_rules import Rule
 

@@ -1,7 +1,5 @@
 """The settings of etcd that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.etcd.settings import EtcdSettings
 from capray.scenario.setting_rules import Rule, asks_at, lock_rule
 

@@ -1,7 +1,5 @@
 """The settings of Kafka that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.kafka.settings import KafkaSettings
 from capray.scenario.setting_rules import Rule
 

@@ -1,7 +1,5 @@
 """The settings of MongoDB that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.mongodb.settings import MongoSettings
 from capray.scenario.setting_rules import Rule
 

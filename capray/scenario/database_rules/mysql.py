@@ -1,7 +1,5 @@
 """The settings of MySQL that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.mysql.settings import MySqlSettings
 from capray.scenario.setting_rules import TRANSACTION_RULE, Rule
 

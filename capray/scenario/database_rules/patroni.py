@@ -1,7 +1,5 @@
 """The settings of PostgreSQL with Patroni that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.scenario.database_rules.postgres import SERVER_RULES
 
 RULES = SERVER_RULES

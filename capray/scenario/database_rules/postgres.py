@@ -1,7 +1,5 @@
 """The settings of PostgreSQL with repmgr that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.postgres.server_settings import ServerSettings
 from capray.policies.postgres.settings import PostgresSettings
 from capray.scenario.scenario import Scenario

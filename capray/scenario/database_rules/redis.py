@@ -1,7 +1,5 @@
 """The settings of Redis with Sentinel that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.redis.settings import RedisSettings
 from capray.scenario.setting_rules import Rule, lock_rule
 

@@ -1,7 +1,5 @@
 """The settings of ZooKeeper that have no effect in some modes."""
 
-from __future__ import annotations
-
 from capray.policies.zookeeper.settings import ZooKeeperSettings
 from capray.scenario.setting_rules import Rule, lock_rule
 

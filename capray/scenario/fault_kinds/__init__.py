@@ -5,8 +5,6 @@
 never tests a kind's name. It reads the attributes of `kind_named(name)` instead.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from functools import cache

@@ -6,8 +6,6 @@ vegeta also print. Output that has only a summary is recognised, so that the err
 how to get the measurements.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

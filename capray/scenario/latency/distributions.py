@@ -6,8 +6,6 @@ finds a candidate for t. If the candidate is within rounding error of the bounda
 arithmetic decides, so the tables are identical on every CPU.
 """
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ level, so the tail is resolved down to a probability of 2**-48. The deeper level
 first use, because most processes never reach the last five. `distributions.py` builds the tables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -10,8 +10,6 @@ name (`rtt`, `round trip`, `one way`) or the option `round_trip` must say whethe
 round trips, because capray does not guess.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

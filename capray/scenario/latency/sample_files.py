@@ -9,8 +9,6 @@ Rows of totals and rows for lost messages are skipped with a note. `benchmark_ou
 output of tools such as ping, and `distributions.py` builds distributions from the result.
 """
 
-from __future__ import annotations
-
 import csv
 import math
 import re

@@ -15,8 +15,6 @@ A step that starts with a name is sent by a remote client. The client uses the s
 `at`. With `at any`, or without `at`, its client library chooses the server.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Sequence

@@ -5,8 +5,6 @@ an ordinary, deterministic trial on any engine. This module does not check wheth
 hold.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

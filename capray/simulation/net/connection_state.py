@@ -3,8 +3,6 @@
 These classes only hold data. `sockets.py` has the state transitions.
 """
 
-from __future__ import annotations
-
 from capray.simulation.events import Delivery
 from capray.simulation.net.lane import Lane
 

@@ -4,8 +4,6 @@ Each partition or crash scans the trial's event queue for messages in flight. To
 short, `NetworkTimers` puts only its next events there and keeps the others in a heap of its own.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.simulation.events import FAULT, FIELD_NODE, FIELD_TAG, FIELD_TIME, Entry, pop, push

@@ -6,8 +6,6 @@ as `[WIDE_TAG, the message's own tag, its pickled plain data]`. `windowed.py` co
 the normal encoder or decoder has failed, so other messages pay nothing.
 """
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Callable
 from typing import Any, Final

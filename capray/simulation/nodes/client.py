@@ -7,8 +7,6 @@ operation and is retired after an unknown outcome.
 A read with an unknown outcome is recorded as `fail`, because it changed nothing.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from copy import copy

@@ -3,8 +3,6 @@
 Nodes use this disk only if the scenario has such a fault, so other trials are not slowed down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capray.scenario.fault_triggers import PERSISTED

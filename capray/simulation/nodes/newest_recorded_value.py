@@ -4,8 +4,6 @@ A node uses this to show values for a policy without `peek`, and to record which
 when its disk is wiped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any
 

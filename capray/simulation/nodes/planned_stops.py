@@ -5,8 +5,6 @@ times of the stop, and reports an open port and a replica that has caught up, fo
 restart may be waiting. Trials without a clean stop never run this code.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from capray.record.record import FaultWindow, NodeStop

@@ -6,8 +6,6 @@ tried. Each attempt of a transaction is a separate operation, and the library de
 deadline ends an attempt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -3,8 +3,6 @@
 The functions compare only the manifests of the results, and never import the code itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.common.theme import join_names

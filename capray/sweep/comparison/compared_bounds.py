@@ -4,8 +4,6 @@ The significance tests treat a bound, such as "at least 10 s", as an exact value
 find no change, although the true value of the second result is much worse.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from capray.measures.readings import Doubt, Kind, Reading

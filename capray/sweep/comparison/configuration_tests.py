@@ -5,8 +5,6 @@ share their requests and start times, so they are no independent samples. Each s
 contributes one value, which is its mean over the points.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import fmean
 

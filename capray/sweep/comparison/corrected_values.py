@@ -4,8 +4,6 @@ For example, if a metric was fixed between the two versions that computed the re
 that metric need not come from the configuration. This module imports none of the user's code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 

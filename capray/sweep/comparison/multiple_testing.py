@@ -12,8 +12,6 @@ A comparison makes hundreds of tests, so some 95% confidence intervals always ex
   outcome gets the exact sign test instead, because three coins often fall alike.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

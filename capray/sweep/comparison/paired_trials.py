@@ -7,8 +7,6 @@ The digests of the two results cannot answer this question, because they include
 leave out the newer metrics.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence

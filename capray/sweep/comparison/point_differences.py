@@ -24,8 +24,6 @@
 `verdicts.py` turns these facts into one verdict, and says which regressions are tolerated.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -10,8 +10,6 @@ A point is a combination of a label, a cluster size and a partition duration.
   within 5%. Two simulated points never do, because one second can decide whether a timeout expires.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ value or how it was spelled. No scenario is validated, because that would import
 policy. The defaults of such a policy are therefore unknown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -9,8 +9,6 @@ because a longer trial would add nothing to it. `compare_results` therefore judg
 A custom fraction has no such substitute, and is assumed to cover the whole trial.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from statistics import fmean
 from typing import Any, NamedTuple

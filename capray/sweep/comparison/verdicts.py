@@ -15,8 +15,6 @@ Neither rule applies to damage, which is any anomaly that concerns more than rea
 the user can replace both rules (`Thresholds.replaces_tolerance`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple

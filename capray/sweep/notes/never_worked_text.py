@@ -6,8 +6,6 @@ effect of the fault.
 The summaries of `capray run`, of a sweep and of a notebook's `Results` begin with these sentences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -11,8 +11,6 @@ by chance. Coverage was at least 91% for 3 to 8 seeds in 100,000 normally distri
 larger initial `--seeds` compensates for this.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import Any
 

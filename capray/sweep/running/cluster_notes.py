@@ -3,8 +3,6 @@
 Neither fact goes into the results, because users share those and an address can be private.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Sized
 from contextlib import contextmanager

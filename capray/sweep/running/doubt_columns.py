@@ -5,8 +5,6 @@ cause of such a bound is called a doubt. A study that computes its own rows woul
 these columns, so the bound would look exact.
 """
 
-from __future__ import annotations
-
 from capray.common.plain_data import Row
 from capray.measures.measure import CONDITION_COLUMNS, measure
 from capray.measures.readings import Metrics, is_needed_for_readings

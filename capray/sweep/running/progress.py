@@ -4,8 +4,6 @@
 lines for a log.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 import time

@@ -4,8 +4,6 @@
 real database servers and comes from an add-on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Protocol, Self
 

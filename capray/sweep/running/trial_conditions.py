@@ -12,8 +12,6 @@ Rows from before version 0.10.0 lack the columns. For such a row, the functions 
 what its other columns prove.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import lru_cache
 

@@ -5,8 +5,6 @@ sends, which a short pilot trial counts. The pilot measures no time, so a scenar
 on every computer.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

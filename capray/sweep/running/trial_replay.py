@@ -6,8 +6,6 @@ such as a policy from a script. The trial has the digest that is stored in the r
 column.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

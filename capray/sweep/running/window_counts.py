@@ -15,8 +15,6 @@ The counts are not a metric, so digests and `capray compare` ignore them. The ex
 them, like every column that holds a dictionary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Annotated, Literal

@@ -6,8 +6,6 @@ that look largest, so such errors do not cancel. As soon as a point has a finish
 trials are therefore expected to need as many messages and operations.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -20,8 +20,6 @@ axis that could be a setting is then assumed to be one, and the points are liste
 without that axis. The extra points do no harm, because points are looked up by the stored labels.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches

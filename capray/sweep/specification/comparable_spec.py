@@ -4,8 +4,6 @@ Before a sweep resumes in a results directory, capray compares the stored specif
 the requested specification. A changed display name or note must not make that comparison fail.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple

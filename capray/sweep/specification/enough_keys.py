@@ -3,8 +3,6 @@
 The configurations then receive the same requests, although only some databases need many keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Convert the durations with units in a sweep file to the microseconds that `Sweep` stores."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.common.bare_durations import require_unit

@@ -8,8 +8,6 @@ them. Grids may overlap, as long as they agree on the trials. A disagreement is 
 stored sweeps that have one must still resume.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from capray.errors import InputError, warn_input

@@ -4,8 +4,6 @@ experiments/partition_sweep.py defines that sweep. Users edit that script, so no
 execute it. A test checks that these tables agree with the script.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 

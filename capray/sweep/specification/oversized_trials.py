@@ -4,8 +4,6 @@ A sweep's user chooses how long the partition lasts. In a scenario, however, `du
 length of the whole trial, so the scenario's own error message would be misleading.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capray.errors import UNITS_US, can_recommend, invalid_value, show_us

@@ -7,8 +7,6 @@ module is for older rows and for partitions that have not run. The leader is unk
 functions give only answers that hold for every possible leader.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Turn a sweep that a script passes to `run_sweep_script` into the function that builds it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ Equal durations identify the same point even if they are written differently, as
 are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 

@@ -5,8 +5,6 @@ of a scenario that involves this duration is a lower or an upper limit. If the s
 partition are valid, so are all others, and their scenarios can be copied from the shortest.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 

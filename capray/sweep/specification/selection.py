@@ -4,8 +4,6 @@ A word is a label, a display name, a policy, or a class of the CAP theorem (`CAP
 single trial can show such a class, so a configuration declares it, as in `about={"cap": "CP"}`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ A database may have nodes that do not vote, such as ZooKeeper's observers. The a
 database's profile, which declares such facts.
 """
 
-from __future__ import annotations
-
 import warnings
 from typing import NamedTuple
 

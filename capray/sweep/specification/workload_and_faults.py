@@ -3,8 +3,6 @@
 The rows of a sweep hold neither, so captions and headlines get them from this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ still lists every column, and reads its line again if such a value is requested.
 columns therefore costs time and memory, but never makes a value look missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain

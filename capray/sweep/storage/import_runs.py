@@ -25,8 +25,6 @@ The histories are copied into the results directory, so that `capray reproduce` 
 again. Imported runs have no replica versions or counters, so the metrics that need those are null.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -5,8 +5,6 @@ depend on the cluster, or on a class that a reader must not import. `state_forme
 when a trial's scenario is built, from the manifest's `defaults_revision`.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from capray.policies import POLICIES, load

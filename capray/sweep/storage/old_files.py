@@ -4,8 +4,6 @@ Windows cannot delete or rename a file that another program has open, such as ta
 spreadsheet. The files are therefore first moved into a temporary folder, from which they can return.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator

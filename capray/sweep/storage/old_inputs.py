@@ -4,8 +4,6 @@ Only a scenario's policy, client libraries and faults know which of their settin
 a manifest must not import them, so the units are added when a trial's scenario is built.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Container
 from contextlib import suppress

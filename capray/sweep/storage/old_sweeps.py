@@ -3,8 +3,6 @@
 `migration.py` upgrades a stored manifest. The functions here adapt today's run to such a manifest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path

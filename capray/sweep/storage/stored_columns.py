@@ -7,8 +7,6 @@ Earlier releases let a custom metric have a built-in metric's current name, such
 `timeout_fraction`. If a stored row has both, the custom one is read as `custom_timeout_fraction`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import lru_cache
 from typing import Any

@@ -4,8 +4,6 @@ Every function takes the path of the plain file, which is the one that counts if
 offsets refer to the plain text, so they stay valid when a resumed sweep decompresses the file.
 """
 
-from __future__ import annotations
-
 import gzip
 import zlib
 from contextlib import suppress

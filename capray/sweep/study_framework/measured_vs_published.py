@@ -4,8 +4,6 @@ Studies build answers from their trials with `answer_from`. This module also for
 terminal, as CSV, as an HTML table and as error bars.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from textwrap import fill, wrap

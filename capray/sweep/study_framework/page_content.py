@@ -3,8 +3,6 @@
 `capray.plotting.study_reports.page` turns that content into HTML.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Check and describe the cluster sizes and the partition durations that a study simulates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capray.common.theme import join_names

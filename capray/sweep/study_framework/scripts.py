@@ -1,7 +1,5 @@
 """Find and load experiment scripts: those that are installed with capray, and a user's own."""
 
-from __future__ import annotations
-
 import ast
 import sys
 from importlib.util import find_spec, module_from_spec, spec_from_file_location

@@ -4,8 +4,6 @@ In some studies, each configuration fills one cell of a table. The entry `store`
 then names the row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.errors import invalid_value

@@ -1,7 +1,5 @@
 """Fit a table of plain text to one screen of a terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import accumulate, zip_longest
 from textwrap import wrap

@@ -6,8 +6,6 @@ A study gets each reading with `read_trial`, and passes the readings to `answer_
 `summarize_range`. The necessary columns are added to every result row by `RowBuilder`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.measures.readings import Kind, Metrics, Reading, read

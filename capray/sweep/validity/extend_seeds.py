@@ -4,8 +4,6 @@
 resumed, and a new directory starts with a copy of the trials from a matching sibling directory.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -8,8 +8,6 @@ seeds. It may not lose any, because the directory would then hold trials that it
 describe.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import warnings

@@ -10,8 +10,6 @@ accept only the scenarios that the fix can change, because a resumed sweep rerun
 trials. Fixes of metrics are listed in `measures/corrections.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 

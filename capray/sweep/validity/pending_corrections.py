@@ -4,8 +4,6 @@ Such a fix is called a pending correction. An example is a fix of a metric that 
 the results were computed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 

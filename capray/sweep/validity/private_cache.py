@@ -11,8 +11,6 @@ The origin has the digests of private files, so only the owner may read the cach
 ignored, because a sweep without the cache only has to verify more trials.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -4,8 +4,6 @@ The manifest stores a digest of capray's own code, and of each custom source fil
 the user shares (`capray.user_files`). `matching.py` compares two such records.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import sys

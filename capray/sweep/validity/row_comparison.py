@@ -8,8 +8,6 @@ note, provided that nothing else differs. Rounding the stored values would not d
 change digests, and two close values can still round differently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 A row is outdated (superseded) if a bug fix in capray has changed the values of its trial.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

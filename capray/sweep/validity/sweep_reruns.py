@@ -1,7 +1,5 @@
 """Rerun the stored trials of a sweep on the engine that the user has chosen."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 from capray.common.plain_data import Row

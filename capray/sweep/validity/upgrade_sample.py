@@ -7,8 +7,6 @@ A new version number does not prove that nobody has edited the code, so all thes
 if that is cheap. The cost is estimated from counts, so every computer makes the same choice.
 """
 
-from __future__ import annotations
-
 from capray.common.plain_data import Row
 from capray.scenario.scenario import Scenario
 from capray.sweep.running.trial_cost import Traffic, estimate_cost, estimate_cpu_s_from_counts

@@ -1,7 +1,5 @@
 """`capray bench --only actors` reports times only if both engines gave the same results."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@ Building the engine takes Node.js, the registries of npm and pip, and half a min
 with CAPRAY_FULL=1 alone.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

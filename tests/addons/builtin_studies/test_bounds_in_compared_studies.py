@@ -1,7 +1,5 @@
 """The studies that repeat real measurements begin with their answer, and keep a bound a bound."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

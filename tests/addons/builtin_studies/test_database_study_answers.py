@@ -3,8 +3,6 @@
 The rows here are made up, so that each conclusion is tried where it holds and where it is false.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

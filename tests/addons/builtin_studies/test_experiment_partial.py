@@ -1,8 +1,6 @@
 """Partial partitions (experiments/partial_partitions.py): what a trial comes to, and that every cell
 has its rule."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

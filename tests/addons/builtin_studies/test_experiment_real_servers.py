@@ -1,8 +1,6 @@
 """The measured runs of real servers, at reduced size: what was measured is what the script says,
 and a few of those systems come out of the simulation."""
 
-from __future__ import annotations
-
 import json
 import sys
 from functools import lru_cache

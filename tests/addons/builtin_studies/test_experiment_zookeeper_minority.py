@@ -1,8 +1,6 @@
 """ZooKeeper's minority and its majority under a cut, at reduced size: syncLimit x tickTime rules
 both, and the measured cuts come out."""
 
-from __future__ import annotations
-
 import json
 from functools import lru_cache
 from pathlib import Path

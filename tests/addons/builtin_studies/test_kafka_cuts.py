@@ -1,7 +1,5 @@
 """Kafka under cuts: the facts are those of the real runs, and a trial is measured as they were."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 from collections import defaultdict

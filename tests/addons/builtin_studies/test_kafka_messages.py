@@ -1,7 +1,5 @@
 """What becomes of a hundred messages when Kafka's last copy in sync is gone."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -5,8 +5,6 @@ If a shipped scenario changes on purpose and still describes the real runs, stor
 with the measurement.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Add first or remove first: the cells that people meet most, and what docs/faults.md shows of them."""
 
-from __future__ import annotations
-
 from functools import lru_cache
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The time at which a semisynchronous source falls back, as the MySQL study measures it."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray import simulate

@@ -1,7 +1,5 @@
 """The study of MySQL's replication modes, and its comparison with real servers."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 import pytest

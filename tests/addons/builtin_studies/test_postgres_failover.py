@@ -1,7 +1,5 @@
 """experiments/postgres_failover.py: what a trial comes to, beside what real hosts did."""
 
-from __future__ import annotations
-
 import os
 
 import msgspec

@@ -1,8 +1,6 @@
 """Published elections and real servers, at reduced size: figure 16 of the Raft paper, the closed
 form of split votes, a real etcd 3.4.23 under a cut."""
 
-from __future__ import annotations
-
 import json
 import os
 import runpy

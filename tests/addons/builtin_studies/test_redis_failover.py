@@ -1,7 +1,5 @@
 """experiments/redis_failover.py at a reduced size: Jepsen's arithmetic against the simulated loss."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 The rows are stored ones, with other flags or with the digest of an edited scenario.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The study of transactions: its numbers are those that were measured, and trials are like them."""
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from functools import cache

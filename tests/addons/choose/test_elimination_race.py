@@ -1,7 +1,5 @@
 """A race of settings: who is clearly worse ends early, and the order follows from the runs alone."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A condition of `--require` is met only if every trial has the evidence for it."""
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Any

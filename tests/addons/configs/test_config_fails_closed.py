@@ -1,7 +1,5 @@
 """Inputs that hide a way to lose writes: the reader must find the setting or name the risk."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

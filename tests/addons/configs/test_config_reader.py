@@ -1,7 +1,5 @@
 """Reading configuration files: spellings, topologies, limits and the round trip of the table."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

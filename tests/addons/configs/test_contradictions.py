@@ -1,7 +1,5 @@
 """Contrary signs leave the answer unconfirmed, and layers of files apply in the server's order."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

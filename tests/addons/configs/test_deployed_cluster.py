@@ -1,7 +1,5 @@
 """The simulated cluster is the one that the chart, the operator or the image would really run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

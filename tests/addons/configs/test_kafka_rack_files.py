@@ -1,7 +1,5 @@
 """The racks of Kafka's brokers in configuration files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Cassandra's two rack files and Orchestrator's configuration are read."""
 
-from __future__ import annotations
-
 import json
 import random
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """A value of MySQL counts only if a restarted server would still have it."""
 
-from __future__ import annotations
-
 import pytest
 from support.config_samples import compose, read
 

@@ -1,8 +1,6 @@
 """The page of `capray play`, driven in Chromium as a visitor does: by clicks, by a line drawn, by
 keyboard, on a phone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Stories with people, on the page of `capray play`: who asked whom, what they were told, and who
 takes a lock for their own."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

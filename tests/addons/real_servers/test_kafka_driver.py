@@ -1,7 +1,5 @@
 """The checks of the Kafka driver that need no server."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray.addons.databases.kafka.real_server import Kafka

@@ -15,8 +15,6 @@ Each target adds a line to the file, and a target that is already there is skipp
 with up to three cuts or crashes.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import time

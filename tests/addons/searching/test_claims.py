@@ -1,7 +1,5 @@
 """Each kind of mistake is noticed by the claim that is about it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """What a store is held to follows from its settings, and from the faults of a schedule."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray.addons.searching.default_claims import Promises

@@ -1,7 +1,5 @@
 """Every schedule that a search can draw is a scenario, and its seed alone decides it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

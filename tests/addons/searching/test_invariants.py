@@ -1,7 +1,5 @@
 """The policies' invariants, and how a search checks, reports and replays them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How a search varies its schedules: torn writes, harmless settings and sampling again."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray import search

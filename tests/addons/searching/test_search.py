@@ -1,7 +1,5 @@
 """A search finds what breaks a store, makes it small, and writes it as a story."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A search prints a note for a setting only if none of its schedules uses the setting."""
 
-from __future__ import annotations
-
 import pytest
 from support.command_line import run_cli
 

@@ -1,7 +1,5 @@
 """A claim or an expectation holds only if the trial has the evidence for it."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """Why a trial ended badly: on stores whose every decisive moment is known."""
 
-from __future__ import annotations
-
 import sys
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Ctrl-C and SIGTERM end a command with one line and exit code 130, and leave no process behind."""
 
-from __future__ import annotations
-
 import re
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The table of a sweep's points, compared with table.csv and with the trials' records."""
 
-from __future__ import annotations
-
 import csv
 import random
 import re

@@ -1,7 +1,5 @@
 """What a terminal shows: lines broken at words, and no progress beside an answer."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

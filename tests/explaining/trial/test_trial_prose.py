@@ -1,7 +1,5 @@
 """One trial as its clients saw it: in words, and as strokes."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The sentence that names one violation of a trial."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

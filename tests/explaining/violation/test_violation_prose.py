@@ -1,7 +1,5 @@
 """An invalid history in words: what a user lost, what one copy would have said, who is to blame."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What is measured of logs: counts and times that one can read off a history, and a real Kafka's."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

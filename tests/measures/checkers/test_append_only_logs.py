@@ -1,8 +1,6 @@
 """Logs: each thing that one must not do, the same verdict as its definition on many small
 histories, and the count of what a real Kafka lost."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -6,8 +6,6 @@ response never turns `unknown` into `valid`, a verdict about the final state nee
 and a smaller search budget only turns a verdict into `unknown`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """No data model passes over the result of an update without a note."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A replica does not keep a write that it could not store because its disk was full."""
 
-from __future__ import annotations
-
 import pytest
 from support.policy_rules import replicas_agree
 

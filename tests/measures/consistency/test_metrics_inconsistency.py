@@ -1,8 +1,6 @@
 """Stale reads by phase and side, verdicts, Gamma, sessions and provable losses as columns; each on
 a history worked out by hand."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

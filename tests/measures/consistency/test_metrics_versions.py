@@ -1,8 +1,6 @@
 """Lost writes, conflicts, divergence, convergence and cost, from versions that replicas applied:
 small records worked out by hand."""
 
-from __future__ import annotations
-
 import random
 from itertools import combinations, product
 from operator import itemgetter

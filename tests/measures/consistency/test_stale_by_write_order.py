@@ -1,7 +1,5 @@
 """Which reads are stale by the store's own order: worked out by hand, one case a rule."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Keys that no request touches are measured once, and still count in the divergence."""
 
-from __future__ import annotations
-
 import pytest
 
 import capray

@@ -1,7 +1,5 @@
 """Phases and leaders where many faults overlap: as if each instant were looked at by itself."""
 
-from __future__ import annotations
-
 import sys
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """Crashes of one node that overlap end as one restart, after which it holds what it announces."""
 
-from __future__ import annotations
-
 from capray.measures.measure import measure
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate

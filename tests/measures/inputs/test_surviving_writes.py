@@ -1,7 +1,5 @@
 """A write is kept only if the cluster that serves at the end of the trial has it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

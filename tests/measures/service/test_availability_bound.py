@@ -1,8 +1,6 @@
 """What ring and cut allow, counted on fingers: 5 nodes, replication factor 3, one key in each ring
 range (as in real_servers.toml)."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 from itertools import combinations
 from typing import Any

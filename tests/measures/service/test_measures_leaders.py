@@ -1,7 +1,5 @@
 """Changes of leader, and time without one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

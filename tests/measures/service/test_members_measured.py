@@ -1,7 +1,5 @@
 """How many failures a changing cluster could still take: the arithmetic that people ask about."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """Availability, CAP availability, latency, failover and recovery on histories small enough to work
 out by hand (times in milliseconds)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A sweep with faults of its own says what broke, and of how many nodes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

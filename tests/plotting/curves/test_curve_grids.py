@@ -1,7 +1,5 @@
 """A figure shows every point of a sweep with several axes, and names what it holds fixed."""
 
-from __future__ import annotations
-
 import csv
 import json
 import random

@@ -1,7 +1,5 @@
 """A curve shows only the trend that its sweep measured, and its texts say what it shows."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Figures as files: each is what its name says, or one line names what it needs."""
 
-from __future__ import annotations
-
 import csv
 import sys
 from pathlib import Path

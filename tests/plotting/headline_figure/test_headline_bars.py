@@ -1,7 +1,5 @@
 """The bar figure draws each outcome to scale, and shows no zero that was not measured."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 from xml.etree import ElementTree

@@ -1,7 +1,5 @@
 """The report and the export draw every metric of a sweep with the curves of `plot_curves`."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A report's caption keeps what would otherwise mislead, and its folded notes keep the rest."""
 
-from __future__ import annotations
-
 import html
 import re
 from pathlib import Path

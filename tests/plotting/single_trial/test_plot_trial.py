@@ -1,8 +1,6 @@
 """One trial on paper: a stroke for each operation, a line for each message, and the reason where
 one was lost."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from support.operations import operation

@@ -1,7 +1,5 @@
 """The opening of a sweep's summary: what each axis changed, the examples' lines and the observers."""
 
-from __future__ import annotations
-
 import random
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """Every summary mentions every kind of anomaly, and a comparison with a clean trial fails."""
 
-from __future__ import annotations
-
 import html
 import re
 import sys

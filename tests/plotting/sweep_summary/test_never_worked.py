@@ -1,7 +1,5 @@
 """A summary begins by saying that a cluster failed before any fault, and names the cause."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A sweep's summary has the write outage, the metrics that the user named, and what happened."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

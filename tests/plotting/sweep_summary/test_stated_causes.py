@@ -1,7 +1,5 @@
 """A summary gives a cause or a distinction only if the trials show it."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,8 +1,6 @@
 """The majority register, its sources' sentences, and what its writers may do that the papers' do
 not: several things at once, and a restart."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray.measures.measure import measure

@@ -1,8 +1,6 @@
 """What a Cassandra node does by which clock, and what waits for its disk, on which no other test
 looks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

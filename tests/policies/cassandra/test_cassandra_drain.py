@@ -1,7 +1,5 @@
 """Cassandra's clean stop and its reaction to a full disk, after the classes of version 5.0.4."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

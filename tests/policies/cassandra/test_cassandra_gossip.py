@@ -1,7 +1,5 @@
 """The phi accrual failure detector against its formula, and gossip over a fake link."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

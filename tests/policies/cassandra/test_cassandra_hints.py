@@ -1,8 +1,6 @@
 """Hinted handoff: when hints reach files, when files are sent, and what becomes of one that is not
 acknowledged."""
 
-from __future__ import annotations
-
 from support.cassandra_hint_node import MockHintNode, S
 
 from capray.policies.cassandra.hints import PAGE_BYTES

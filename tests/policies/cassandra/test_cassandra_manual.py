@@ -6,8 +6,6 @@ Five nodes, one key in each ring range (`key_number`): k0 on nodes 0 1 2, k1 on 
 k3 on 3 4 0, k4 on 4 0 1.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """Cassandra's members come, go and are replaced: the rules of StorageService, RangeStreamer and
 TokenMetadata, 5.0."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

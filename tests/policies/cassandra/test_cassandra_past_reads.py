@@ -1,7 +1,5 @@
 """With `past_reads`, a coordinator behaves from the start as if it had been running for long."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

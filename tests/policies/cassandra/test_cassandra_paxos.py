@@ -1,8 +1,6 @@
 """Lightweight transactions: consistency SERIAL, over a fake link. tests/policies/test_every_policy.py
 tries it with all others."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

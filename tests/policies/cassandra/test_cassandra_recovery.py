@@ -1,7 +1,5 @@
 """Cassandra's recovery from restarts during membership changes, and the work that it reports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Merkle trees and anti-entropy repair; tombstones and gc_grace_seconds."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """Ring, placement and consistency levels: against vectors of the real partitioner, worked cases,
 and a brute-force twin."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,8 +1,6 @@
 """Cassandra's rules on which no other test failed when they were broken: which leftover Paxos
 finishes, who is repaired, late answers, closed files of hints."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Settings of the `cassandra` policy: defaults, and what is refused for a cluster."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The dynamic snitch and the latency percentile, beside floating-point twins of the real ones."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -1,7 +1,5 @@
 """Cassandra's virtual nodes, and availability zones as racks."""
 
-from __future__ import annotations
-
 import json
 from math import comb
 from typing import Any

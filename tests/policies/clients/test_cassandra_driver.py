@@ -3,8 +3,6 @@
 Six nodes in two data centres, 0 2 4 and 1 3 5; a key is on nodes 2, 3, 5, 0, in the ring's order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

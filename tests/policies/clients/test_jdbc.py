@@ -1,7 +1,5 @@
 """pgjdbc's timeouts for a new connection (ConnectionFactoryImpl), and its transactions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

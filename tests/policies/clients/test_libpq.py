@@ -1,8 +1,6 @@
 """libpq with several hosts: manual 34.1.1.3 and 34.1.2 of PostgreSQL 15, over the policies that it is
 for."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """redis-py with Sentinel: when a client leaves a server, where it goes next, what a silent Sentinel
 costs. redis/sentinel.py, redis/client.py, redis/connection.py of the versions named."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

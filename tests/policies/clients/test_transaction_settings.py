@@ -1,7 +1,5 @@
 """Each transaction setting changes what a program does, or the user gets a note."""
 
-from __future__ import annotations
-
 import warnings
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What CloudNativePG's chart, annotations and probes do to the simulated cluster."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

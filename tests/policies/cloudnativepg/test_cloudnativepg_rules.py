@@ -1,7 +1,5 @@
 """The rules of CloudNativePG 1.30. Each expected time follows from the operator's constants."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray import measure, simulate

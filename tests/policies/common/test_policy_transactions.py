@@ -1,7 +1,5 @@
 """Transactions: the sentences of PostgreSQL 15's manual, and what a real 15.18 did."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 from unittest.mock import MagicMock

@@ -1,8 +1,6 @@
 """CRDTs' rules on which no other test failed when they were broken: nothing overtakes its own disk,
 what the record of versions is told, dots are never reused."""
 
-from __future__ import annotations
-
 import pytest
 from support.crdt_cluster import S, by_replication, by_type, cluster
 

@@ -1,8 +1,6 @@
 """The lattices of capray.policies.crdt.types and vector clocks: join laws on states that replicas
 really reach, and brute-force twins."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The `crdt` policy, a sentence of its papers a test; engines."""
 
-from __future__ import annotations
-
 from itertools import cycle
 from typing import Any
 

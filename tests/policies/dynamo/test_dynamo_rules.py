@@ -1,8 +1,6 @@
 """Dynamo's sentences on which no other test failed when they were broken (DeCandia et al., SOSP
 2007): hints, repair, membership, clocks."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from typing import Any
 

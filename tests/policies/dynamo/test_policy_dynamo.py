@@ -5,8 +5,6 @@ Five nodes, one key in each range (`key_number`): k0 on nodes 0 1 2, k1 on 1 2 3
 0 1 2 3 4.
 """
 
-from __future__ import annotations
-
 from itertools import combinations
 from typing import Any
 

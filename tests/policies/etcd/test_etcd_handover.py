@@ -1,7 +1,5 @@
 """etcd's clean stop and leadership transfer, after server.go and raft.go of etcd 3.4.23."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """etcd's leases: server/lease/lessor.go."""
 
-from __future__ import annotations
-
 from capray.policies.etcd.leases import Lessor
 
 S = 1_000_000

@@ -1,8 +1,6 @@
 """etcd's members come and go: what a real etcd 3.4.23 did under the same steps
 (three runs each), and the sentences of its source one by one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

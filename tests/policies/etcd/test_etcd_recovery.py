@@ -1,7 +1,5 @@
 """Interrupted membership changes of etcd, and the states from which it cannot recover alone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """etcd: the sentences of Raft's papers and of etcd's sources one by one, and protocols broken on
 purpose."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -2,8 +2,6 @@
 tests/policies/etcd/test_policy_etcd.py does not hold it, and etcd's "Failure modes" (etcd.io,
 operations guide), each sentence quoted."""
 
-from __future__ import annotations
-
 import pytest
 from support.etcd_cluster import (
     EMPTY_ENTRY,

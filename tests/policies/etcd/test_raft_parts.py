@@ -1,8 +1,6 @@
 """What Raft counts with: quorums against their definition, logs against figure 7 of the paper, a
 follower's progress against etcd-io/raft's words."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,8 +1,6 @@
 """The loop of etcd's raftNode (etcd 3.4 and 3.5, server/etcdserver/raft.go, raftNode.start), a rule
 a test, each with the words that say it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """Rules of Raft and of etcd-io/raft on which no other test failed when they were broken: votes,
 terms, what a leader says when, and what a reader may believe."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

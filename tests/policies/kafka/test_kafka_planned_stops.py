@@ -1,7 +1,5 @@
 """Kafka's controlled shutdown, clean-shutdown marker, resignation and switchover."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The placement of topic partitions on racks, after StripedReplicaPlacer."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

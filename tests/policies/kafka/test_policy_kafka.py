@@ -1,8 +1,6 @@
 """Kafka 4.1 as its documentation and sources have it: who acknowledges a write, who is in sync, who
 leads, what is cut off. Times are microseconds."""
 
-from __future__ import annotations
-
 import os
 import random
 from itertools import pairwise

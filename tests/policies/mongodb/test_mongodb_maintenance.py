@@ -1,7 +1,5 @@
 """Clean stops, switchovers and wiped members of a MongoDB replica set."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

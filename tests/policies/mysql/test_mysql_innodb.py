@@ -1,7 +1,5 @@
 """InnoDB's isolation levels, locks and timeouts (MySQL 8.4 manual, 17.7)."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 from typing import Any

@@ -1,7 +1,5 @@
 """Reading my.cnf for the `mysql` policy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

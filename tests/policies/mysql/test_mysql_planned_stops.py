@@ -1,7 +1,5 @@
 """MySQL's clean shutdown and switchovers, in a group and with a source."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

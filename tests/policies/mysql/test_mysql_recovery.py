@@ -1,7 +1,5 @@
 """The place of MySQL's failover tool, and the states from which only an operator can recover."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """When a crashed member of a replication group gets its snapshot, and when it is ONLINE again."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray import simulate

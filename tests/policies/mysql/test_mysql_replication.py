@@ -1,7 +1,5 @@
 """A source with replicas (MySQL 8.4 manual, 19.4.10), and Group Replication (chapter 20)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How a silent member delays a replication group (xcom_base.cc and xcom_transport.cc)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import pairwise
 

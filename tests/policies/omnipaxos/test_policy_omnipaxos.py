@@ -1,7 +1,5 @@
 """omnipaxos: the rules of its sources one by one, and clusters that hear each other in part."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Patroni's members come, go, and return with an empty disk: patroni 3.0.2, ha.py, a rule a test."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

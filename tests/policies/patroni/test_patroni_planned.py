@@ -1,7 +1,5 @@
 """Patroni's clean shutdown, its switchover and its reaction to a full disk (ha.py, api.py)."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Patroni adjusts timeouts that break its rules, and rewinds a server on a newer timeline."""
 
-from __future__ import annotations
-
 import warnings
 from typing import Any
 

@@ -2,8 +2,6 @@
 postgresql/*.py. Times in the docstrings were measured with Patroni 3.0.2, PostgreSQL 15.20 and etcd
 3.4.23 on three hosts; the whole comparison is tests/addons/builtin_studies/test_postgres_failover.py's."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

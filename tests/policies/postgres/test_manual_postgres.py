@@ -2,8 +2,6 @@
 27.2 (log-shipping standby servers), 27.3 (failover), 27.4 (hot standby), 34.1 (libpq). More of
 them, as longer stories, are in test_policy_postgres.py."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

@@ -1,7 +1,5 @@
 """PostgreSQL, with and without a standby: the manual's sentences (version 15) over the fake link."""
 
-from __future__ import annotations
-
 import json
 import os
 from typing import Any

@@ -1,8 +1,6 @@
 """repmgr's election among several standbys: repmgrd-physical.c (do_election, notify_followers,
 monitor_streaming_standby), by the clock and by rank."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

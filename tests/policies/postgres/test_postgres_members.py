@@ -1,8 +1,6 @@
 """PostgreSQL's standbys come, go, and return with an empty disk: pg_basebackup, replication slots, and
 when a newcomer counts. Manual 27.2.5, 27.2.6, 27.2.8."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

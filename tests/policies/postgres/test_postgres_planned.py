@@ -1,7 +1,5 @@
 """PostgreSQL's fast shutdown (walsender.c, WalSndDone), and `repmgr standby switchover`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """How the PostgreSQL policies recover from faults, and what they report if they cannot."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray import Cluster, measure, simulate

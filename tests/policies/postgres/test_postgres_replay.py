@@ -2,8 +2,6 @@
 there can hold up. Manual 20.5.1, 20.6.3, 27.4.2; measured on 15.20 (six runs of 1,200 reads, each
 sent right after a commit's answer): `on` left 1 to 8 % of them stale, `remote_apply` none."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -2,8 +2,6 @@
 try_primary_reconnect; repmgr-action-standby.c, do_standby_promote), PostgreSQL 15 (walreceiver.c,
 xlogrecovery.c). Measured: repmgr 5.3.3 with PostgreSQL 15.20."""
 
-from __future__ import annotations
-
 import pytest
 from support.postgres_cluster import S, cluster, send_request
 

@@ -2,8 +2,6 @@
 broken: what a walsender refuses, whose log is taken over, what pg_rewind keeps, when a standby asks
 for an answer."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

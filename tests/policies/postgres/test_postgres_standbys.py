@@ -1,8 +1,6 @@
 """Several standbys: synchronous_standby_names, who waits for whom, and who sees a commit first.
 Manual 20.6.2, 27.2.8; syncrep.c of version 15. Measured on 15.20 where a test says so."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

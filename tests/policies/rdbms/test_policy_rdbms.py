@@ -1,7 +1,5 @@
 """Test each rule of the single-server database on a fake link. The docstrings cite the sources."""
 
-from __future__ import annotations
-
 from collections import deque
 from functools import partial
 from typing import Any

@@ -2,8 +2,6 @@
 with Redis Sentinel", "Sentinel client spec" and the comments of redis.conf and sentinel.conf, all
 of 7.0. More of them, as longer stories, are in test_policy_redis.py."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

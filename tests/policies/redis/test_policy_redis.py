@@ -1,8 +1,6 @@
 """Redis with Sentinel: sentences of its documentation (7.0) over the fake link, the measured runs
 and Jepsen's arithmetic in the engine."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Redis with Sentinel in the engine: the measured runs, Jepsen's arithmetic, other faults."""
 
-from __future__ import annotations
-
 import json
 from functools import lru_cache
 from typing import Any

@@ -6,8 +6,6 @@ link from 3.5 on, and anew from 18.6; the subscription from 6.1 on; a Sentinel's
 3.1, anew from 18.2. (When a dial's SYN is repeated, tests/simulation has.)
 """
 
-from __future__ import annotations
-
 from capray.policies.redis.node_connections import MIN_RECONNECT_US, connection_name
 from capray.policies.redis.sentinel_watched_process import Watched
 from capray.policies.redis.settings import RedisSettings

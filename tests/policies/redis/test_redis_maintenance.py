@@ -1,7 +1,5 @@
 """Clean stops, forced failovers and full disks of Redis with Sentinel."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

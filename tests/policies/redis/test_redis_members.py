@@ -1,7 +1,5 @@
 """Redis servers are added and taken away, and what Sentinels remember of them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

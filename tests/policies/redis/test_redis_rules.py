@@ -2,8 +2,6 @@
 broken: whom a Sentinel asks, what it does in TILT, what is published, and answers that come too
 late."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A Redis server that is killed, or absent, while the Sentinel on its node runs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

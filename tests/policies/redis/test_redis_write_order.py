@@ -1,7 +1,5 @@
 """The order of Redis's writes across restarts, which decides what counts as a stale read."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

@@ -1,8 +1,6 @@
 """Write-all by two-phase commit: its sources sentence by sentence, and linearizable under random
 cuts and crashes."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

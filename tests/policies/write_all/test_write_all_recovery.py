@@ -1,8 +1,6 @@
 """Write-all's corners, a sentence each: queues, wait-die, the refusal that binds, what is told
 again and what is forced to the log."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.write_all.replica import WriteAll, WriteAllSettings

@@ -2,8 +2,6 @@
 (in our words), told over the fake link; at the end the measured runs, on the engine, and the broken
 variants."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from typing import Any

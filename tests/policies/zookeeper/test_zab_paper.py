@@ -2,8 +2,6 @@
 sentences of ZooKeeper 3.8's Internals, Administrator's and Programmer's Guide and source, quoted,
 where tests/policies/zookeeper/test_policy_zookeeper.py does not hold them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

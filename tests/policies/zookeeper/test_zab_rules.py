@@ -1,8 +1,6 @@
 """Rules of ZooKeeper 3.8's servers on which no other test failed when they were broken: elections
 that forget, limits phase by phase, learners that are late, and the log's edges."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

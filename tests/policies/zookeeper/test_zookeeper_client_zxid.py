@@ -1,7 +1,5 @@
 """A server refuses a client that has seen a later zxid (ZooKeeperServer.processConnectRequest)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

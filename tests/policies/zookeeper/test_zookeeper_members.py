@@ -1,8 +1,6 @@
 """ZooKeeper's members come and go: by a transaction, or by restarts with other configuration files;
 and an empty disk that nobody asks about."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

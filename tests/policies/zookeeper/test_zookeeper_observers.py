@@ -1,7 +1,5 @@
 """ZooKeeper's observers, which serve clients but count towards no quorum."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The rules of ZooKeeper's read-only mode, whose sources read_only_mode.py names."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """ZooKeeper's clean stop, which hands nothing over, and the start that follows it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,8 +1,6 @@
 """A command leaves its Ray cluster while it does what is left to do; a program's own is not its to
 leave."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

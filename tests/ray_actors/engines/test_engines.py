@@ -5,8 +5,6 @@ What is compared is the record's digest. The Ray engines' turn is in test_actors
 windowed loop runs in this process.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The interactive cluster: what a person at a REPL does and sees."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray.errors import InputError

@@ -3,8 +3,6 @@
 Above 64 nodes, a bit mask of the nodes no longer fits into a MessagePack integer.
 """
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Trials that run while Ray starts: the same rows, whatever becomes of the children that run them."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import sys

@@ -1,7 +1,5 @@
 """A Ray task is given several short trials, and one alone that may be what kills its process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Histories under other names: tables, logs, other tools' fields; each is judged as it was meant."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """Histories as people bring them: each is judged as it was meant, or the cause is named in a line."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """A history gets one verdict, in whichever form it is written."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import tempfile

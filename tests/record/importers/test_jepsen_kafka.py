@@ -1,7 +1,5 @@
 """Jepsen's kafka workload: its sends and polls as operations of one partition each."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

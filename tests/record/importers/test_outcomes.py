@@ -1,8 +1,6 @@
 """How an operation ended, whatever a log calls it: nothing that looks like an outcome, a clock or an
 answer is passed over."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Logs of SQL statements, Plume's and dbcop's formats, outcome words and steps as objects."""
 
-from __future__ import annotations
-
 import io
 import json
 import sys

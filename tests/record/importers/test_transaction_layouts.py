@@ -1,7 +1,5 @@
 """Elle's names of isolation levels, and files of transactions that capray cannot read."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Histories as people bring them: printed, wrapped, half written, with columns of their own."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """Measured times as tools print them: percentiles, pings, summaries, tables of distances."""
 
-from __future__ import annotations
-
 import warnings
 from pathlib import Path
 from typing import Any

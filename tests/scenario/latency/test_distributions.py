@@ -1,8 +1,6 @@
 """Distributions: tables against scipy's quantiles and against the definition, entry by entry, in 40
 digits."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Regions as they were measured: a square table, a log of pings, a distribution for each pair."""
 
-from __future__ import annotations
-
 import statistics
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What each fault does while it lasts, and that nothing of it stays: on both loops the same bytes."""
 
-from __future__ import annotations
-
 import pickle
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Connections with names: each is dialled, cut, closed and lost by itself."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

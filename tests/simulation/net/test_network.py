@@ -5,8 +5,6 @@ are absent: a story sends by itself and writes down what reaches each node, as (
 what).
 """
 
-from __future__ import annotations
-
 from heapq import heappop
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Which faults reach clients with `client_placement = "outside"`, and which do not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

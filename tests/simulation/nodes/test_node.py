@@ -5,8 +5,6 @@ The replica is a probe that does what its requests and messages say, and writes 
 and when (by its own clock).
 """
 
-from __future__ import annotations
-
 from heapq import heappop, heappush
 from typing import Any
 

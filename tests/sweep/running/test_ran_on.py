@@ -3,8 +3,6 @@
 These tests replace Ray's runs with runs in this process. `test_actors.py` uses the real Ray.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The short form of a sweep means the same as the long form, and wrong guesses lead to it."""
 
-from __future__ import annotations
-
 import tomllib
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs of a real store become a results directory that can be reported, reproduced and compared."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Every form of a study's answer says how many trials its mean leaves out."""
 
-from __future__ import annotations
-
 from capray.sweep.study_framework.measured_vs_published import (
     answer_from,
     answers_table,

@@ -1,7 +1,5 @@
 """A study's rows keep their doubts, and its answers show a bound as a bound."""
 
-from __future__ import annotations
-
 import pytest
 
 import capray

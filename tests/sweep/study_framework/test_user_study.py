@@ -1,7 +1,5 @@
 """A study in a file of one's own: the one of docs/python.md, run as it stands there."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -10,8 +10,6 @@ answer passes them all, `read_exercise` searches for a new check. The policy as 
 counts as a wrong answer.
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Callable, Iterator, Sequence

@@ -5,8 +5,6 @@ schedule search. Each answer runs in its own process, so an answer that hangs or
 not affect the others. `sandbox.py` keeps that process away from the teacher's data.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -12,8 +12,6 @@ answers, and this module generates a kind of story for each:
 A story is kept only if the teacher's answer passes it.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Sequence
 from random import Random

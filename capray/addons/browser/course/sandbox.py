@@ -5,8 +5,6 @@ namespaces, it also has no network, sees no other process, and can read only Pyt
 libraries and capray. The files that it writes vanish when it ends.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -6,8 +6,6 @@ contains links. The link holds the code in its fragment, deflated and in URL-saf
 because the rest of the class still needs its grades.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 import zlib

@@ -7,8 +7,6 @@ worker some typical requests. That shows which modules are needed, and it keeps 
 being written.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import marshal

@@ -5,8 +5,6 @@ classic script because a page that is opened from the local disk can neither fet
 module as a worker.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -4,8 +4,6 @@ Pyodide comes from npm and the wheels come from pip. Each package is pinned by v
 hash. Downloads are cached, so later builds need no network.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

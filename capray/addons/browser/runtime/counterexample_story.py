@@ -4,8 +4,6 @@
 a check. The browser's editor and the grading of exercises use both.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Sequence
 from typing import Any, NamedTuple

@@ -6,8 +6,6 @@ therefore blames the code only if the code has also run far more statements than
 needs.
 """
 
-from __future__ import annotations
-
 import ast
 import time
 from collections.abc import Callable

@@ -10,8 +10,6 @@ receiver must recognize the sender's message with `isinstance`. The isolation pr
 It is no sandbox, and code that stores its state in an imported module still shares that state.
 """
 
-from __future__ import annotations
-
 import ast
 from collections import Counter
 from collections.abc import Mapping

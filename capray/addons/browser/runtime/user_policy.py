@@ -4,8 +4,6 @@ The code must define a subclass of `Replica`. It runs with a guard against endle
 (`loop_guard.py`), and each replica gets its own copy of the module (`module_per_node.py`).
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import sys

@@ -5,8 +5,6 @@ for a counterexample) and `/check` (run an exercise's checks). Every request car
 `SessionSpec`, so a terminated worker can be replaced without restoring any state.
 """
 
-from __future__ import annotations
-
 import time
 import tomllib
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The answer, the table and the figure of experiments/by_cluster_size.py."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Collection, Mapping, Sequence

@@ -4,8 +4,6 @@ Real servers cannot run the simulated scenarios exactly, because they have no re
 therefore lists the digests of its real trials, and those of its simulations on `CHECKED_SIZES`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.addons.builtin_studies.real_comparison import is_measured_scenario

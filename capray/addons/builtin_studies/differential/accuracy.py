@@ -7,8 +7,6 @@ A value may be only a bound, such as an outage that had not ended. Its error the
 upper limit (limits.py), and a figure that depends on such an error is marked as a bound.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import zip_longest

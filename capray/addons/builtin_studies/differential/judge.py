@@ -1,7 +1,5 @@
 """Compare each stored real trial of a random schedule with simulations of the same schedule."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from operator import itemgetter

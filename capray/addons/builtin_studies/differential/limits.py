@@ -4,8 +4,6 @@ A median, a percentile and a maximum never fall if one of their values rises. Su
 therefore lies between its result for all lower limits and its result for all upper limits.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable
 from typing import Any

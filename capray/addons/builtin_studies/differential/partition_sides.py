@@ -5,8 +5,6 @@ partitions would be so wide that any real value lies in it. The simulated trials
 the groups of the real trial. experiments/by_cluster_size.py uses this for its real trials.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

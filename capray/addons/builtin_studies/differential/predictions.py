@@ -7,8 +7,6 @@ simulated trials had when the real trial was new. Judging the trial again never 
 Beside its values, a line has their readings (limits.py), which say whether each is only a bound.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -6,8 +6,6 @@ agrees with them. So the schedule's number selects the purpose of its main fault
 The settings shorten the longer timeouts, because a real trial takes as long as its scenario.
 """
 
-from __future__ import annotations
-
 import math
 import zlib
 from collections.abc import Sequence

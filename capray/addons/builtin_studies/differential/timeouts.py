@@ -4,8 +4,6 @@ The timeout sets the length of a schedule's main fault, and it is the rule of th
 A model with a doubled or halved timeout shows whether the schedules can refute a wrong model.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from capray.policies.profiles import profile_of

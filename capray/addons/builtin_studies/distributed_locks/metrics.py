@@ -1,7 +1,5 @@
 """Measure the trials of experiments/locks.py, and compare them with real servers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

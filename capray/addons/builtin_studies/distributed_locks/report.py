@@ -1,7 +1,5 @@
 """The report of experiments/locks.py, with a timeline of each lock's holders."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -6,8 +6,6 @@ Run the study first, and then pass its results directory to this module:
     python -m capray.addons.builtin_studies.kafka_cuts.comparison_table results/kafka-cuts
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 

@@ -3,8 +3,6 @@
 measurements.toml has the measured values, the method and the known causes of differences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any, NamedTuple

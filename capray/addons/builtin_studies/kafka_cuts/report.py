@@ -1,7 +1,5 @@
 """The report of experiments/kafka_cuts.py."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

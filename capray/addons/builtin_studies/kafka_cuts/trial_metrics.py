@@ -1,7 +1,5 @@
 """Compute from a trial the metrics that were measured on a real Kafka cluster, and compare them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any

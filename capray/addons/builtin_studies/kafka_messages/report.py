@@ -1,7 +1,5 @@
 """The answers and the report of experiments/kafka.py."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean

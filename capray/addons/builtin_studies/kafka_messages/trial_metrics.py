@@ -1,7 +1,5 @@
 """Count what happened to the messages in a trial of experiments/kafka.py."""
 
-from __future__ import annotations
-
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.inputs.phases import intended_start_us, is_ok

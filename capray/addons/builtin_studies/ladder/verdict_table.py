@@ -5,8 +5,6 @@ A trial's row names the strongest consistency level that the trial reached
 fault kept the documented promise, violated it, or left it open.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

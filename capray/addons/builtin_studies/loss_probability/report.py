@@ -1,7 +1,5 @@
 """The answer, the table and the figure of experiments/loss_probability.py."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

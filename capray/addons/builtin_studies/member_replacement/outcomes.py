@@ -1,7 +1,5 @@
 """Measure a trial of experiments/members.py, and classify the outcome of its replacement."""
 
-from __future__ import annotations
-
 from math import inf
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Format and plot the trials that compare MongoDB's write and read concerns."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from html import escape
 

@@ -3,8 +3,6 @@
 measurements.toml has the measured values, the sources and the known causes of differences.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from capray.addons.builtin_studies.real_measurements import Measurement, load_measurements

@@ -1,7 +1,5 @@
 """Repeat the measurements of real MongoDB replica sets, and compare the trials with them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.addons.builtin_studies.mongodb.real_data import (

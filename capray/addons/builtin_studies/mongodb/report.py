@@ -1,7 +1,5 @@
 """The answers and the report of experiments/mongodb.py."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from html import escape

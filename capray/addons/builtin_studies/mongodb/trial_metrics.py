@@ -1,7 +1,5 @@
 """Compute the row of a trial of experiments/mongodb.py."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from capray.addons.builtin_studies.measured_outages import read_losses, read_outage, unended_column

@@ -3,8 +3,6 @@
 measurements.toml has the measured values, the method and the known causes of differences.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

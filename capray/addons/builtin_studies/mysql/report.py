@@ -1,7 +1,5 @@
 """The answers and the report of experiments/mysql.py."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Times are in seconds, and the time of an event counts from the start of the faul
 if its event did not happen.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

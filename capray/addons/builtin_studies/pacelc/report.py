@@ -1,7 +1,5 @@
 """The finding, the tables and the figures of experiments/pacelc.py."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Sequence
 from dataclasses import dataclass

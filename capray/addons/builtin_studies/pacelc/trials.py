@@ -20,8 +20,6 @@ Sources:
   sequentially consistent register can make either reads or writes instantaneous.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import product
 from math import inf

@@ -1,7 +1,5 @@
 """Classify the trials of experiments/partial_partitions.py, and compare them with the papers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The finding, the tables and the figure of experiments/partial_partitions.py."""
 
-from __future__ import annotations
-
 import html
 from collections import Counter
 from collections.abc import Iterable, Sequence

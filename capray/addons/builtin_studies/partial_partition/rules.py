@@ -4,8 +4,6 @@
 `partial_partitions.py` shows.
 """
 
-from __future__ import annotations
-
 from itertools import product
 
 # The names of the configurations, which are part of the trials' labels.

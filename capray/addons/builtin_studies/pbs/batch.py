@@ -17,8 +17,6 @@ The batch follows the paper's WARS model (section 4):
   signal the commit that quickly, so the batch drives the trial's event loop itself, in one process.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from heapq import heappush
 

@@ -7,8 +7,6 @@ There is therefore one writer for each set of W replicas and one reader for each
 with a latency of one day to all other replicas. Each request goes to a random writer or reader.
 """
 
-from __future__ import annotations
-
 from itertools import combinations
 from math import comb
 from typing import Any

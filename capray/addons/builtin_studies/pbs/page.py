@@ -5,8 +5,6 @@ the published values. The axis of P(fresh) has one step per nine (0.9, 0.99, 0.9
 interesting values are close to 1.
 """
 
-from __future__ import annotations
-
 import html
 import math
 from collections.abc import Sequence

@@ -14,8 +14,6 @@ them with the published values.
   because almost any value would then agree.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from argparse import ArgumentParser, Namespace

@@ -1,7 +1,5 @@
 """The answer, the table and the figures of experiments/planned_restarts.py."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Summarize the trials of the PostgreSQL study, and compare them with the real Patroni hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

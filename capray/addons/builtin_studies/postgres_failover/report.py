@@ -1,7 +1,5 @@
 """The report of experiments/postgres_failover.py."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Compute from a trial the metrics that were measured on real Patroni hosts."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from capray.addons.builtin_studies.measured_outages import (

@@ -1,7 +1,5 @@
 """The answer and the table of experiments/production_latency.py."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from statistics import fmean
 

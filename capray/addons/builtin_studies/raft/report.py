@@ -1,7 +1,5 @@
 """The report of experiments/raft_elections.py."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Sequence
 from math import inf

@@ -1,7 +1,5 @@
 """Derive the latency of a vote's reply from the options of experiments/raft_elections.py."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from typing import Any
 

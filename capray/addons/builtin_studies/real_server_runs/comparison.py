@@ -1,7 +1,5 @@
 """Match the trials of experiments/real_servers.py with the real runs that they repeat."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 

@@ -26,8 +26,6 @@ uses all latencies. Further runs of Cassandra 5.0.4 showed the following:
   simulation reproduces that run's maximum staleness and number of stale reads.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from capray.addons.builtin_studies.real_measurements import Measurement, load_measurements

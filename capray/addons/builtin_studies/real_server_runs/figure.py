@@ -1,7 +1,5 @@
 """Draw the figure of the study `real_servers`, which shows real values above simulated values."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from textwrap import wrap
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 experiments/real_servers.py repeats those runs.
 """
 
-from __future__ import annotations
-
 from capray.addons.builtin_studies.measured_outages import UNENDED, read_outage, unended_column
 from capray.addons.builtin_studies.real_comparison import (
     qualify_measured,

@@ -1,7 +1,5 @@
 """Summarize the trials of experiments/real_servers.py, and report how they match the real runs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import comb
 from statistics import median

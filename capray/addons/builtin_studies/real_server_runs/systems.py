@@ -1,7 +1,5 @@
 """Select the systems of experiments/real_servers.py, and recreate the state that they had."""
 
-from __future__ import annotations
-
 import re
 from argparse import Namespace
 from collections.abc import Mapping

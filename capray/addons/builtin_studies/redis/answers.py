@@ -3,8 +3,6 @@
 experiments/redis_failover.py explains the formula.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """The finding, the table and the figures of experiments/repair_ablation.py."""
 
-from __future__ import annotations
-
 import html
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The answer, the table and the figure of experiments/sensitivity.py."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Callable, Collection

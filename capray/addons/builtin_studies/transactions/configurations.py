@@ -4,8 +4,6 @@
 scenarios for the six parts of the study.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

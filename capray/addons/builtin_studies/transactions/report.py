@@ -1,7 +1,5 @@
 """The answers and the report of experiments/transactions.py."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.addons.builtin_studies.findings import conclude_agreement

@@ -5,8 +5,6 @@ are in seconds unless the name says otherwise. None means that the event did not
 trial.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Sequence

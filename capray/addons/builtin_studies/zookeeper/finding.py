@@ -1,7 +1,5 @@
 """State the finding of experiments/zookeeper_minority.py in sentences."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

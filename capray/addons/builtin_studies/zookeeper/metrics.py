@@ -1,7 +1,5 @@
 """Measure the trials of experiments/zookeeper_minority.py, and compare them with real servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The answers and the report of experiments/zookeeper_minority.py."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

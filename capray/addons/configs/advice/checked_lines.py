@@ -12,8 +12,6 @@ recommend it, and `capray choose` prints the reason. DataStax Enterprise gets th
 3.11.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ then run through every fault. The first candidate that still reduces the harm, a
 harm of a worse kind in any row, is recommended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

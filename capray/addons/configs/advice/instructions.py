@@ -4,8 +4,6 @@ A simulation confirms settings on a new cluster, but the user changes one that r
 The instructions therefore also say which lines a test has applied to a running real server.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 

@@ -4,8 +4,6 @@ A line replaces the key of the same name in a YAML mapping, a unit or a script. 
 line is appended, because the last value applies.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ chart or a container edit other files, so this module moves each line to the `Pl
 has reported. The result maps a heading, which names the file and the path in it, to the lines.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 

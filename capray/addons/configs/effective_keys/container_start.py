@@ -4,8 +4,6 @@ A known image reads the paths that its format lists. Any other file must be name
 variable, an include or a script that the container runs. Scripts are only searched for paths.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Sort a product's keys into four groups: used, not modelled, unreadable and ignored."""
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.cluster import Draft

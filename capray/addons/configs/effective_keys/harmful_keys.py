@@ -6,8 +6,6 @@ the disk. A stale replica also affects outages if commits wait for replicas. Wit
 semisynchronous replication and a failover tool, it affects all conditions.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

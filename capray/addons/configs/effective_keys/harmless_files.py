@@ -10,8 +10,6 @@ text spans lines or has a backslash before a quote, because the end of that text
 server's mode.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

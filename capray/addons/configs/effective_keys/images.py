@@ -4,8 +4,6 @@ The same key has different variables in different images, and most official imag
 variable that the image ignores would make capray simulate a safer cluster than the real one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

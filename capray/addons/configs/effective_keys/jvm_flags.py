@@ -4,8 +4,6 @@ The parsers turn `-Dcassandra.commitlog_sync=batch` into the key `commitlog_sync
 most keys only from its own file, so applying such a flag would simulate another cluster.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

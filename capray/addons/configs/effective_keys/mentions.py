@@ -16,8 +16,6 @@ searched by its whole name.
 Any other mention makes the answer unconfirmed. It is reported by file and line, never by value.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections import Counter

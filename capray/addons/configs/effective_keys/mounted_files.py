@@ -10,8 +10,6 @@ ConfigMap with database settings leaves the answer unconfirmed if there are data
 of them uses it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -6,8 +6,6 @@ capray does not interpret, so it is only reported unless a chart's reader has a 
 A pod always gets at least 2 s, and `stop_signal: SIGKILL` gives no time at all.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -4,8 +4,6 @@ capray answers only for files that it positively recognizes. A guess would simul
 some product, and a cluster with the defaults often loses no write where the real cluster does.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -6,8 +6,6 @@ disagree, the primary's value applies as far as the files reveal the primary, an
 unconfirmed. The comparison also yields every place that a recommended change has to reach.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ which is why a misspelled key also leaves the answer unconfirmed.
 Keys are case-sensitive for Cassandra, Kafka, Patroni, Riak, ZooKeeper and MySQL's options.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

@@ -1,7 +1,5 @@
 """What Bitnami's Helm charts have in common, for the databases' readers of those charts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from capray.addons.configs.entries import Entry, Section

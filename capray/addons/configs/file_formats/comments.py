@@ -4,8 +4,6 @@ The parsers of a product's own file follow that product's rules instead. This mo
 searches in arbitrary text, which may be YAML, a shell script, JavaScript, SQL or CQL.
 """
 
-from __future__ import annotations
-
 import re
 
 _QUOTED = r""""[^"\n]*"|'[^'\n]*'"""

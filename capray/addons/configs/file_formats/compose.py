@@ -3,8 +3,6 @@
 The process environment is never consulted, so a variable that no file defines stays a placeholder.
 """
 
-from __future__ import annotations
-
 import io
 import logging
 import re

@@ -4,8 +4,6 @@ A container that runs a server gets a section that names the product and the num
 containers, such as applications, exporters and consoles, contribute only their client settings.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import PurePosixPath

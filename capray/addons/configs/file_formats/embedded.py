@@ -1,7 +1,5 @@
 """Find the options in a command line. Nothing is executed."""
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.entries import Entry, unquote

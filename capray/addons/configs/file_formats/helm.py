@@ -7,8 +7,6 @@ Each known chart is tried against two tables. The chart is read if one rule of `
 and no rule of `CONTRADICTING` does. A contradiction is the cause that the refusal names.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace

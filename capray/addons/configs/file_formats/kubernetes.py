@@ -3,8 +3,6 @@
 A custom resource is read only if a database's format has a reader for its group and kind.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ environment files, systemd units and shell scripts. A file of a product with a s
 then parsed again by that product's rules, for example with `parse_properties`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@ The files are read together, because Compose files, Helm values and Kubernetes r
 override or refer to others of their kind.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

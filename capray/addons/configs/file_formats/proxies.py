@@ -1,7 +1,5 @@
 """Find the proxies, poolers and routers in front of a database, none of which is simulated."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import cache

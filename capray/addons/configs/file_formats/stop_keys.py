@@ -1,7 +1,5 @@
 """Find the grace period and the hooks with which a deployment stops its servers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Read the tables of names and values that SQL clients print."""
 
-from __future__ import annotations
-
 import csv
 import re
 from itertools import pairwise

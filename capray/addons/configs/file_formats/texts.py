@@ -1,7 +1,5 @@
 """Split a text that is not YAML into sections: a product's own file, a script or an output."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

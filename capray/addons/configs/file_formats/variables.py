@@ -8,8 +8,6 @@ constant if one of the YAML files defines `name` at its top level, and `${NAME}`
 template is one if the template's containers agree on the value.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

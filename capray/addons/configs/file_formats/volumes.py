@@ -1,7 +1,5 @@
 """Find where the mounts and the variables of a container come from."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Mapping

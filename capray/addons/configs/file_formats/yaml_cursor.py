@@ -3,8 +3,6 @@
 A cursor knows its path from the root of the document, so each entry that it produces has a place.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace

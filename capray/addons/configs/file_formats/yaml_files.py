@@ -5,8 +5,6 @@ scalar therefore stays text: `synchronous_commit: off` does not become a boolean
 Compose's `!reset` do no harm. Aliases are expanded by this module, within the loader's limits.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Describe a fault table in sentences and cells, for the terminal, the page and `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 

@@ -5,8 +5,6 @@ that is never fenced loses writes for as long. Such a value is no upper bound, s
 a condition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

@@ -6,8 +6,6 @@ its row shows the worst value of each column over those trials. A partition also
 lengths at which the database reacts, and a length that does more harm gets a row of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

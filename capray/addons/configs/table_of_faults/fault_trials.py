@@ -1,7 +1,5 @@
 """Run the trials of one row of the table of faults, and reduce them to the row's worst values."""
 
-from __future__ import annotations
-
 import warnings
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

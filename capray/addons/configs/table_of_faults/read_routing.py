@@ -4,8 +4,6 @@ A server's configuration rarely decides where an application reads, but that dec
 are stale. The table therefore states the choice, and the setting that changes it.
 """
 
-from __future__ import annotations
-
 from capray.addons.configs.advice import advice_of
 from capray.scenario.remote_clients import ClientHost
 from capray.scenario.scenario import Scenario

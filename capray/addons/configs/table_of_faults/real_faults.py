@@ -5,8 +5,6 @@ the comparison gets exactly the same settings, so that a difference comes from t
 from a setting that only one side has. The result names every setting that was left out.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -9,8 +9,6 @@ stop whose hook was not read. Some keys lose no writes, but leave outages and lo
 stale reads and convergence.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

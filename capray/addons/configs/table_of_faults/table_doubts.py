@@ -1,7 +1,5 @@
 """Explain which values of a fault table are unconfirmed, and why."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capray.addons.configs.cluster import ClusterConfig

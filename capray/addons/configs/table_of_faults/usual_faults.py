@@ -7,8 +7,6 @@ sync of MySQL or PostgreSQL. A service outside the cluster, such as the Kubernet
 loss of any site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -9,8 +9,6 @@ The minority that holds the most replicas of one key is isolated too. Patroni ch
 synchronous standby regardless of zones, so one case loses that standby together with the primary.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """The guarantees of the ABD quorum register, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from capray.addons.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry
 from capray.addons.guarantees.documented import Claim, LadderConfig
 from capray.policies.abd.settings import AbdSettings

@@ -1,7 +1,5 @@
 """The invariants of the ABD register, on which its linearizability rests (see replica.py)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.abd.messages import Store, Tag

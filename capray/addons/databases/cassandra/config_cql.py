@@ -1,7 +1,5 @@
 """Read the replication of keyspaces from CQL statements, in the order in which they would run."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 

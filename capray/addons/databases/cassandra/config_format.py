@@ -24,8 +24,6 @@ The resources are those of K8ssandra's operator 1.32, and the chart is Bitnami's
   drain`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import get_args

@@ -1,7 +1,5 @@
 """The keys of Cassandra that the policy does not model, but whose values can worsen a fault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from capray.addons.configs.cluster import Affects, Draft

@@ -3,8 +3,6 @@
 The conditions under which a coordinator stores no hint are those of StorageProxy.shouldHint.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Set as AbstractSet
 

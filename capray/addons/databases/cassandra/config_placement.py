@@ -1,7 +1,5 @@
 """Derive where Cassandra stores its replicas from a user's files: data centres, racks and tokens."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ PropertyFileSnitch reads the sites of all nodes from cassandra-topology.properti
 has samples of both files, so a file counts only if it belongs to the snitch.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Read the options of Cassandra's tables that decide how reads behave. The model has one table."""
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.cluster import Draft

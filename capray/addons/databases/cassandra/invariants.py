@@ -1,7 +1,5 @@
 """The invariants of Cassandra: last write wins (lww_cells.py), and the rules of Paxos (paxos.py)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any

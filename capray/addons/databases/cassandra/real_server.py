@@ -17,8 +17,6 @@ repair, and appends each changed cell to a log in which the timestamp serves as 
   after a pause is slow. The table is still empty then.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -6,8 +6,6 @@
 - With `--policy patroni`, capray simulates Patroni instead, and the answer is unconfirmed.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

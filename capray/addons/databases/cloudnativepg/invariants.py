@@ -1,7 +1,5 @@
 """The invariants of PostgreSQL with CloudNativePG, which are those of its servers."""
 
-from __future__ import annotations
-
 from capray.addons.databases.postgres import invariants as postgres
 from capray.policies.common.storage_invariants import QuerySentOnce
 

@@ -1,7 +1,5 @@
 """The guarantees of the CRDT store, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from capray.addons.guarantees.database_guarantees import DatabaseGuarantees, PromiseEntry
 from capray.addons.guarantees.documented import Claim, LadderConfig
 from capray.scenario.scenario import Scenario

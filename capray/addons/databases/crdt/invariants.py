@@ -3,8 +3,6 @@
 The joins are those of the data type, and not the replica's own, which a subclass may have replaced.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.policies.crdt.replica import Crdt

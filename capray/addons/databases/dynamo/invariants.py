@@ -1,7 +1,5 @@
 """The invariants of Dynamo (DeCandia et al., SOSP 2007, sections 4.4 to 4.6)."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from typing import Any
 

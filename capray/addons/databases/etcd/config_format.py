@@ -5,8 +5,6 @@
   answer unconfirmed. The other images read no file by themselves.
 """
 
-from __future__ import annotations
-
 from capray.addons.configs.cluster import OLD_VERSION, Affects, Draft
 from capray.addons.configs.contradictions import report_different_lists, report_unlisted_servers
 from capray.addons.configs.entries import Section

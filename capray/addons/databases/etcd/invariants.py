@@ -1,7 +1,5 @@
 """The invariants of etcd: figures 2 and 3 of the Raft paper (Ongaro and Ousterhout, ATC 2014)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

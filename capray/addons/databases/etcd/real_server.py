@@ -7,8 +7,6 @@ The setting `version` is the installed release unless you set it, so a real tria
 the model of that release.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from base64 import b64decode, b64encode

@@ -7,8 +7,6 @@ Each topic is a section of its own with the role `topic`. Its replication factor
 brokers' default, because the simulated topic is created with that setting.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.entries import DEFAULT_OF, Entry, Section, last_value

@@ -17,8 +17,6 @@
   `overrideConfiguration` (from 32). If the files give no version, capray infers it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import compress

@@ -1,7 +1,5 @@
 """The keys of Kafka that the policy does not model, but whose values can worsen a fault."""
 
-from __future__ import annotations
-
 from capray.addons.configs.cluster import Affects, Draft
 from capray.addons.configs.harm import Harm, within
 from capray.addons.databases.kafka.config_zookeeper import CONNECT

@@ -1,7 +1,5 @@
 """Find the ZooKeeper ensemble of a Kafka cluster, whose voters become dedicated controllers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

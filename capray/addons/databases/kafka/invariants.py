@@ -4,8 +4,6 @@ KRaft is a variant of Raft, so figure 3 of the Raft paper applies to the metadat
 topic partitions are those of partition.py and elections.py. An index counts record batches.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from operator import attrgetter
 from typing import Any

@@ -21,8 +21,6 @@ simulated ones in these ways:
 - The topics are read when the trial ends. If that fails, `lost_writes` is null.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

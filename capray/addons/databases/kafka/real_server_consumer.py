@@ -1,7 +1,5 @@
 """The consumer on a node of a real Kafka cluster, which fetches all topics in a thread."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

@@ -5,8 +5,6 @@ also cannot reassign replicas. This module therefore encodes the requests itself
 schemas in Kafka's clients module (common/message).
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections.abc import Collection, Sequence

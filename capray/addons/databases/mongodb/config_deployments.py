@@ -4,8 +4,6 @@ The defaults come from MongoDB's community operator 0.13 (mongodbcommunity_types
 operator 1.22 (psmdb_types.go and mgo.go), and Bitnami's chart mongodb 17.0 (values.yaml).
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.entries import Entry, Section, defaults

@@ -8,8 +8,6 @@
 - Percona's operator has a grace period of 60 s and no hook.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.cluster import OLD_VERSION, Draft

@@ -4,8 +4,6 @@ These notations appear as files of their own and as values in Compose files, so 
 searches a text instead of parsing all of it. Nothing is executed.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.entries import Entry, Section

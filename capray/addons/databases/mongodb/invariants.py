@@ -4,8 +4,6 @@ Its protocol derives from Raft (Zhou and Mu, NSDI 2021), so figure 3 of the Raft
 oplog, with the majority commit point as the commit index.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from typing import Any

@@ -7,8 +7,6 @@ Real secondaries often choose another secondary as their sync source. `prepare` 
 replicate from the primary, because the simulation starts in that state.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -7,8 +7,6 @@ The defaults come from these sources:
 - Bitnami's chart mysql 14.0 (values.yaml).
 """
 
-from __future__ import annotations
-
 from capray.addons.configs.entries import Entry, Place, Section, defaults
 from capray.addons.configs.file_formats.bitnami import (
     FLAGS,

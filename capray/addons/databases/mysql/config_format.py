@@ -25,8 +25,6 @@
   simulated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ tests/data/config_keys/mysql.toml gives a source and an example for each of thes
 classifies all other options, for example as modelled or harmless.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import PurePosixPath

@@ -3,8 +3,6 @@
 The keys and their defaults are those of go/config/config.go in openark/orchestrator 730db91f.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

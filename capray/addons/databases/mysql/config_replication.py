@@ -5,8 +5,6 @@ never registers for acknowledgements (repl_semi_slave_request_dump in the replic
 first commit then times out, and the source stays asynchronous (commitTrx in semisync_source.cc).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.addons.configs.cluster import Draft

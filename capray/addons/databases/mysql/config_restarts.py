@@ -5,8 +5,6 @@ A restart discards the values of `SET GLOBAL`, and keeps those of the option fil
 "Persisted System Variables"). The simulated servers have the same settings before and after.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import PurePosixPath
 

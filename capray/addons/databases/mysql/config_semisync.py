@@ -6,8 +6,6 @@ with that switch stalls for the whole timeout after each start. The model gives 
 whichever server is the source, whereas a real failover tool has to move it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from capray.addons.configs.cluster import LATER_FAILOVER, Draft

@@ -4,8 +4,6 @@ Python's configparser follows neither the includes nor the comments, so the test
 with `my_print_defaults`.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The guarantees of MySQL, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

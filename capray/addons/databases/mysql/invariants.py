@@ -1,7 +1,5 @@
 """The invariants of MySQL, as server.py, source.py and xcom.py describe them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -10,8 +10,6 @@ simulation. When a real server becomes read-only, its clients stay connected and
 from it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import cached_property

@@ -7,8 +7,6 @@ A source asks for a switchover over TCP, with one line in each direction, so tha
 stop of the operator's node affects the request as it does in the simulation.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Sequence

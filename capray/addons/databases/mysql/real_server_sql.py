@@ -1,7 +1,5 @@
 """The connections and queries that MySQL's real client and its operator share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 PORT = 3306

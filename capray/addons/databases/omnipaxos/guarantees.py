@@ -1,7 +1,5 @@
 """The guarantees of Omni-Paxos, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from capray.addons.guarantees.database_guarantees import (
     LIVENESS,
     DatabaseGuarantees,

@@ -1,7 +1,5 @@
 """The invariants of Omni-Paxos: the rules of Sequence Paxos, as paxos.py and log.py describe them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

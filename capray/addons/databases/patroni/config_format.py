@@ -8,8 +8,6 @@ The precedence follows `_build_effective_configuration` in config.py of Patroni 
   all three, a rolling restart switches over first.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -4,8 +4,6 @@ tests/data/config_keys/patroni.toml gives a source and an example for each of th
 classifies all other keys, for example as modelled or harmless.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.cluster import Affects, Draft

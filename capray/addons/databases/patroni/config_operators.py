@@ -8,8 +8,6 @@ The defaults come from these sources:
   its manual), and its chart `cluster` 0.8.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from capray.addons.configs.entries import Entry, Section, defaults

@@ -3,8 +3,6 @@
 The model has only etcd, whose rules stand in for those of any other store.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

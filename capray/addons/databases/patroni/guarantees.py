@@ -1,7 +1,5 @@
 """The guarantees of PostgreSQL with Patroni, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import ClassVar
 

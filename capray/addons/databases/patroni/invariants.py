@@ -3,8 +3,6 @@
 The etcd members run the code of the policy `etcd`, whose searches check Raft's invariants.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

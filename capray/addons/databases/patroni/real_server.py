@@ -10,8 +10,6 @@ side, so `capray run` prints which node it was. If Patroni exits after a restart
 again, as under systemd.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -18,8 +18,6 @@
 - Bitnami's chart `postgresql-ha` has a grace period of 30 s, and a hook that is not simulated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -5,8 +5,6 @@ tests/data/config_keys/ gives a source and an example for each key. It also clas
 keys, for example as modelled or harmless.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

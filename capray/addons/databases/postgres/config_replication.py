@@ -1,7 +1,5 @@
 """Check that the PostgreSQL servers have what their replication and their failover need."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

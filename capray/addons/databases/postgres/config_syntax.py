@@ -3,8 +3,6 @@
 The tests compare the parser with `postgres -C`.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

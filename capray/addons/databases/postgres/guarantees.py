@@ -1,7 +1,5 @@
 """The guarantees of PostgreSQL with repmgr, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from typing import ClassVar, cast
 
 from capray.addons.databases.rdbms.guarantees import SOURCES as SINGLE_SERVER

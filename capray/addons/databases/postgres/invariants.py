@@ -1,7 +1,5 @@
 """The invariants of PostgreSQL: manual 15, sections 26.3.5 (timelines), 27.2 and 30.3 (WAL)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any

@@ -1,7 +1,5 @@
 """The invariants of a single server: the rules of its write-ahead log, as replica.py states them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

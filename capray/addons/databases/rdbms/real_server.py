@@ -5,8 +5,6 @@ appends a row to the table `log`. The write first increments a counter, whose ro
 order of the log equal to the order of the commits.
 """
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Sequence
 from functools import cached_property

@@ -7,8 +7,6 @@ The defaults come from these sources:
 - Bitnami's charts redis 23.1 and valkey 4.0, and DandyDeveloper's chart redis-ha 4.39.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.entries import Section, defaults

@@ -19,8 +19,6 @@
   that is not simulated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """The keys of Redis that the policy does not model, but whose values can worsen a fault."""
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.cluster import Affects, Draft

@@ -3,8 +3,6 @@
 The tests compare the parser with `redis-server`.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The guarantees of Redis with Sentinel, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from capray.addons.guarantees.database_guarantees import DatabaseGuarantees

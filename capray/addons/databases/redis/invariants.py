@@ -1,7 +1,5 @@
 """The invariants of Redis and its Sentinels, as replication.py and sentinel.py describe them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -11,8 +11,6 @@ The servers run for 15 s before time 0, because a Sentinel does not replace an u
 connection that is younger than 15 s.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence

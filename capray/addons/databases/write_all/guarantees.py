@@ -1,7 +1,5 @@
 """The guarantees of read-one/write-all replication, which `capray search` checks by default."""
 
-from __future__ import annotations
-
 from capray.addons.guarantees.database_guarantees import DatabaseGuarantees
 from capray.addons.guarantees.documented import Claim, LadderConfig
 

@@ -1,7 +1,5 @@
 """The invariants of two-phase commit, as replica.py describes it, checked on the nodes' logs."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from typing import Any

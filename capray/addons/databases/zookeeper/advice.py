@@ -1,7 +1,5 @@
 """The faults and fixes that `capray run --config` tries for ZooKeeper."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar
 

@@ -19,8 +19,6 @@ zookeeper 13.8 (values.yaml).
 - Pravega's operator has a grace period of 30 s, and a hook that is not simulated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

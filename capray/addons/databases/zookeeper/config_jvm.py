@@ -4,8 +4,6 @@ No shell is interpreted. A flag counts if it stands in the command `java` itself
 that the server's launcher reads and that plain assignments set. Any other flag is reported.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.addons.configs.cluster import Draft

@@ -4,8 +4,6 @@ A snapshot hides how many transactions precede a log, so a transaction's positio
 predecessor here, and not an index.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Mapping
 from operator import attrgetter

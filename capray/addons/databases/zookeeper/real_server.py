@@ -5,8 +5,6 @@ log, so each write is one transaction that sets the key and also creates a seque
 copy of the write. The sequence numbers of those znodes are the positions in the log.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence

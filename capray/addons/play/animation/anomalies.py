@@ -5,8 +5,6 @@ operations instead of totals. An operation is identified by its index in the his
 linearizability violation, the module also computes what a linearizable store could have returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

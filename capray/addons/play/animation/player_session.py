@@ -5,8 +5,6 @@ seeds are fixed when the `PlayerSession` is built. `PlayerSession.show` records 
 database, and `PlayerSession.save` exports the steps as a story file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -7,8 +7,6 @@ same operations as a normal run of the story. The player and the static pages dr
 `Animation`. All times are in microseconds of virtual time.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from itertools import zip_longest

@@ -5,8 +5,6 @@ records the server that it uses, the locks that it believes it holds, and the pe
 host is paused or unplugged.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

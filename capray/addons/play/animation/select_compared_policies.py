@@ -5,8 +5,6 @@ policies and `--set` options of the command line. The result is a `PlayerSession
 database has a title that distinguishes it from the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from importlib.resources import files
 from pathlib import Path

@@ -4,8 +4,6 @@ The static pages use `Instant` to look up the network partitions, the value on e
 leaders and the lock holders for each picture.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 
 from capray.addons.play.animation.recorder import Animation, NodeSnapshot

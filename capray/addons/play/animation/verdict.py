@@ -7,8 +7,6 @@ as failed requests. The story tables and the player show this verdict, and the t
 in standard terms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

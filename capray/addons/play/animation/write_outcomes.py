@@ -7,8 +7,6 @@ later. These rules apply to the story's own steps. For the requests of a backgro
 the metric `lost_writes` decides which writes are lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import permutations
 

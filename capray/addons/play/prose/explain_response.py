@@ -6,8 +6,6 @@ machine to agree, and can reach none". If a policy gives no quorum sizes, its ow
 used.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Self

@@ -4,8 +4,6 @@ The player and the static pages show this sentence for steps that have no commen
 author. The sentence describes the request or the fault, but not its result.
 """
 
-from __future__ import annotations
-
 import re
 
 from capray.common.theme import join_names

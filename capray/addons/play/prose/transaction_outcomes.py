@@ -4,8 +4,6 @@ An outcome combines what the client was told, such as "paid" or "try again", wit
 the transaction was involved in. The terminal, the story tables and the player share these texts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple

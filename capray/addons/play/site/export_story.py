@@ -1,7 +1,5 @@
 """Render a story as an HTML page or as a picture, depending on the output file's extension."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from capray.addons.play.site.share_card import render_share_card

@@ -4,8 +4,6 @@ The story in `front_demo.toml` is simulated for Redis and etcd when the site is 
 only reveals the next prerendered picture, so the visitor does not wait for a simulation.
 """
 
-from __future__ import annotations
-
 from html import escape
 from pathlib import Path
 from typing import NamedTuple

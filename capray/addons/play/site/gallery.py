@@ -5,8 +5,6 @@ sample policy and the headline figure. All links are relative and the page makes
 requests, so it works from any web server and from the local disk.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ The page shows a summary with three pictures, an animation, the mitigations that
 step-by-step table and the source of the incident.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 

@@ -5,8 +5,6 @@ chapters and gives their titles for the gallery. Commands use this module to res
 name to its file.
 """
 
-from __future__ import annotations
-
 import tomllib
 from difflib import get_close_matches
 from functools import cache

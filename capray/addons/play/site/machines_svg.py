@@ -5,8 +5,6 @@ partition, and lock holders appear below the nodes. Colours are CSS variables fo
 page, and literal values for standalone files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from html import escape
 

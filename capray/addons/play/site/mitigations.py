@@ -6,8 +6,6 @@ The `[helps]` table of an incident's file lists the configurations to try.
 numbers into the texts of the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ failure, its consequence and the end. Colours and fonts are written into the SVG
 style sheet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from textwrap import wrap

@@ -5,8 +5,6 @@ database, it has a short text on what the clients saw and the time at which the 
 story page, the gallery's cards and the share card are all rendered from these events.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -4,8 +4,6 @@ Each row is an event of the story and each column is a database. A cell shows th
 beside a picture of the nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 

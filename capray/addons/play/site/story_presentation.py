@@ -4,8 +4,6 @@ Variants that share the story's steps form one group and are shown side by side.
 own steps forms a separate group.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, NamedTuple
 

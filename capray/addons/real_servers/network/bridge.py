@@ -5,8 +5,6 @@ packets in the middle of the path, which the sender sees as silence. A rule on t
 a blackhole route would instead return an error at once, which a real partition does not do.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Callable

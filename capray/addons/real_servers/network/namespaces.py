@@ -6,8 +6,6 @@ outside, so no partition can separate the actors. Namespaces are identified by t
 thread, so there is no named namespace that could be left behind.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

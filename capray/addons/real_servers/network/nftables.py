@@ -4,8 +4,6 @@ Starting and ending that program takes tens of milliseconds, by which a partitio
 heal late. The library keeps one connection to the kernel open instead. See libnftables(3).
 """
 
-from __future__ import annotations
-
 import ctypes
 
 

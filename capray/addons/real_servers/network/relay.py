@@ -6,8 +6,6 @@ neither root nor the kernel module netem. The servers use the kernel's real TCP 
 so a lost packet causes a real retransmission.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import selectors

@@ -1,7 +1,5 @@
 """Compare the answer that a script gives now with the answer that is stored with its results."""
 
-from __future__ import annotations
-
 from itertools import zip_longest
 from typing import NamedTuple
 

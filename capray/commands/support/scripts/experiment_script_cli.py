@@ -5,8 +5,6 @@
 with non-default experiment options writes to a separate results directory, unless `--out` names it.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Such a value may be a password or a token, and results are committed and passed on.
 """
 
-from __future__ import annotations
-
 import math
 from argparse import Action
 from collections.abc import Collection, Iterator, Sequence

@@ -5,8 +5,6 @@ that builds its sweep, so that the values which it derives from that option foll
 option is applied to the finished sweep, as far as that is safe.
 """
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence

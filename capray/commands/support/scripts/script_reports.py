@@ -4,8 +4,6 @@
 method `run`, which runs the trials, writes the pages and prints the answer.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -5,8 +5,6 @@ options, build the sweep, and let one of the reports in `script_reports.py` run 
 builds a sweep becomes a `Study` first, so every script takes the same path.
 """
 
-from __future__ import annotations
-
 import sys
 from argparse import Namespace
 from collections.abc import Callable, Sequence

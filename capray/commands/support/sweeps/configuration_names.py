@@ -6,8 +6,6 @@ Both get the changed settings appended, and the values of axes follow later, at 
 never change, so results still pair and resume.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any

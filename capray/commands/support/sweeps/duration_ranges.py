@@ -1,7 +1,5 @@
 """Expand a range of durations with a step, such as `2s..120s:2s`, in the option `--durations`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from decimal import Decimal

@@ -4,8 +4,6 @@ The sweep sends its progress to that process as JSON lines on a pipe. live_page_
 implements the other end.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """Lead from an unknown option or setting of a sweep to `--grid`, `--set` or `--partition`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from capray.commands.terminal.likely_commands import CONSISTENCY, setting_named_by

@@ -4,8 +4,6 @@ Both accept the spellings of `capray run --set`, which include each product's ow
 A sweep can have several policies, so a setting applies to the configurations whose policy has it.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ Likewise, configuration files do not say where keys are stored, so a trial whose
 placement of replicas is repeated with more keys.
 """
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from math import ceil

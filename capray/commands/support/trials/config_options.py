@@ -1,7 +1,5 @@
 """Apply `--config` files underneath a scenario file and the other options of a command."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Sequence
 from contextlib import suppress

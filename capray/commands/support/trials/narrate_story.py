@@ -4,8 +4,6 @@ The timeline has lines for scripted requests, faults, leader changes and rollbac
 the results of the story's expectations. `capray.explaining.trial.story_formatting` prints it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any

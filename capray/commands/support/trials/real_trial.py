@@ -4,8 +4,6 @@ They run the trial with a progress line, and print its metrics beside the range 
 `capray.commands.run` imports this module only for that engine.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@
 seed of each metric.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

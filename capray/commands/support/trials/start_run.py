@@ -1,7 +1,5 @@
 """Combine the options of `capray run`, and start one trial, several or the table of faults."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, NamedTuple
 

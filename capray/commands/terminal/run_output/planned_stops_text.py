@@ -1,7 +1,5 @@
 """The lines that `capray run` prints about a trial's clean stops and rolling restarts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from capray.common.theme import format_count, join_names

@@ -3,8 +3,6 @@
 An outage that never ended is infinite, and therefore ranks as the worst.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from statistics import median
 from typing import Any, NamedTuple

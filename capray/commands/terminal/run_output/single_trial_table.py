@@ -5,8 +5,6 @@ that an operator looks for first. It is laid out for one screen of LINES lines a
 The counts come from capray.explaining.trial.request_tallies, and the sentences from `trial_text`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

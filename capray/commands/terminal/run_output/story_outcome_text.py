@@ -5,8 +5,6 @@ language has its own words for `expect`, such as "refused" and "no answer". The 
 precise: it distinguishes a rejected request, a timeout and an error with an unknown outcome.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

@@ -6,8 +6,6 @@ then compared with the original incident, and the exit code is 1 only if an expe
 consistency violation remains.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple

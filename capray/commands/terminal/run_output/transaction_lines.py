@@ -4,8 +4,6 @@ A transaction may take several attempts. Its line shows the final outcome and th
 server afterwards.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@
 the key metrics.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from capray.commands.terminal.run_output.planned_stops_text import (

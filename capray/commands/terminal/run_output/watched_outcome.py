@@ -1,7 +1,5 @@
 """Describe the one outcome that an incident watches, by which its mitigations are compared."""
 
-from __future__ import annotations
-
 from capray.addons.play.site.mitigations import (
     ACKNOWLEDGED_AND_LOST,
 )

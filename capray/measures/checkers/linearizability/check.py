@@ -7,8 +7,6 @@ search in `wing_gong.py` and share one budget of states. A model with its own `j
 as a log, is checked by that function instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 from typing import Any

@@ -13,8 +13,6 @@ A violation of one of these levels also violates every stronger level. The other
 unknown, except that a search within a budget then tries to decide linearizability.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace

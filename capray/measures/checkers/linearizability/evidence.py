@@ -11,8 +11,6 @@ fails under these rules proves that the whole history fails. For registers with 
 values, the conflicting operations that `zones.py` finds define the interval instead.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence

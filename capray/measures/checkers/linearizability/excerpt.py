@@ -7,8 +7,6 @@ A linearizable history stays linearizable if reads are removed, and then any wri
 remaining read returned. If such an excerpt is not linearizable, neither is the whole history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from capray.measures.checkers.linearizability.zones import build_value_clusters, check_zones

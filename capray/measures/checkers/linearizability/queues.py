@@ -22,8 +22,6 @@ time. If a Witness violation remains in a history with such dequeues, the result
 caller runs the general search.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any, NamedTuple

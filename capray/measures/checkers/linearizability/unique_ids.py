@@ -4,8 +4,6 @@ The order of the operations is irrelevant, so the verdict is the same for every 
 The source is Jepsen's `unique-ids` checker, which Maelstrom's workload of that name uses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from typing import Any
 

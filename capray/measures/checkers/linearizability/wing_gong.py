@@ -47,8 +47,6 @@ Reductions (b), (d) and (e) can be combined because each preserves a linearizati
 `info` calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from sys import getsizeof
 from typing import Any

@@ -19,8 +19,6 @@ completes at infinity, so it constrains nothing unless it is read. A completion 
 the same instant count as concurrent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from itertools import chain
 from typing import Any, NamedTuple

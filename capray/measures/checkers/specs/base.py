@@ -7,8 +7,6 @@ A custom model needs only `name`, `functions`, `initial` and `step`. Most other 
 search skip work, and they must agree with `step`. The tests verify this for every built-in model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 

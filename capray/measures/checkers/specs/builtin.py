@@ -8,8 +8,6 @@ list-append on one object) and Porcupine's key-value test model (get, put and ap
 missing key reads as "").
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Mapping
 from fractions import Fraction
 from typing import Any

@@ -8,8 +8,6 @@ kafka, linearizable-register, long-fork), of jepsen.etcd (versioned registers) a
 (broadcast, echo, g-counter, g-set, kafka, lin-kv, pn-counter, txn-*, unique-ids).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

@@ -11,8 +11,6 @@ total) and Java's concurrency classes (getAndIncrement returns the old total, an
 return a Boolean).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

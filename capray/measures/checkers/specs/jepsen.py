@@ -7,8 +7,6 @@ Sources: knossos.model (mutex), jepsen.tests.bank, jepsen.checker (unique-ids) a
 jepsen.etcd.register (versioned register).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.measures.checkers.linearizability.unique_ids import check_unique_ids

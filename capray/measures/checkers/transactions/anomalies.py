@@ -10,8 +10,6 @@ consecutive rw edges); Kingsbury and Alvaro, "Elle", VLDB 2020 (lists reveal the
 writes, and the anomalies without a cycle).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -11,8 +11,6 @@ evidence against the weakest violated level. In this package, a knot is a strong
 component of the dependency graph.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterator, Sequence

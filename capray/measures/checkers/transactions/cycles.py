@@ -12,8 +12,6 @@ Real-time order is represented by a chain of extra nodes, one per completion, be
 every pair of transactions would take quadratic space.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ Source: `canonical-model-names` and `models` in src/elle/consistency_model.clj o
 The names that begin with PL are Adya's.
 """
 
-from __future__ import annotations
-
 from capray.errors import invalid_value
 
 _SAME_AS = {

@@ -5,8 +5,6 @@ reveals the order of the appends, and every other read must be a prefix of that 
 the longest read lacks came later, in an unknown order.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from itertools import groupby, pairwise

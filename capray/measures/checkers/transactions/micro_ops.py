@@ -5,8 +5,6 @@ repeat, a step may also give the row's version, as ["r", key, value, version] or
 version, replaced version]. A null version stands for the initial row.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Sequence
 from typing import Any

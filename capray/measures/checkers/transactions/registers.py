@@ -6,8 +6,6 @@ Otherwise it follows the version that its transaction read, because snapshot iso
 levels allow no write in between. `version_order_search.py` orders the remaining writes.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence

@@ -5,8 +5,6 @@ operations are whole transactions (Herlihy and Wing, "Linearizability", TOPLAS 1
 The linearizability search therefore decides it without a dependency graph.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 from typing import Any
 

@@ -13,8 +13,6 @@ the search retracts the latest guess on which those cycles depend (Ginsberg, "Dy
 JAIR 1993).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush

@@ -21,8 +21,6 @@ Sandberg, "PRAM: a scalable shared memory", 1988; Wei, Huang, Cao and Lu, "Verif
 consistency over read/write traces of data replicas", IEEE TPDS 2016.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -29,8 +29,6 @@ Hamza, POPL 2017 (CC, CM and CCv for any data type); Terry et al. 1994 (session 
 Jepsen's `counter` and `set-full` checkers.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 

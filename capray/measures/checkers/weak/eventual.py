@@ -8,8 +8,6 @@ Agreement must be observed. The verdict is `unknown` if some key was read at few
 or if a running node answered none of its final reads of a key, because that node may disagree.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

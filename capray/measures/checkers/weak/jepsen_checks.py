@@ -13,8 +13,6 @@ history that passed a Jepsen test.
   include additions with an unknown outcome.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping, Sequence
 

@@ -12,8 +12,6 @@ Sources: Ahamad et al. 1995 (causal order); Bouajjani, Enea, Guerraoui and Hamza
 causal consistency", POPL 2017; Fidge and Mattern 1988 (vector clocks).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Hashable, Sequence
 from copy import copy

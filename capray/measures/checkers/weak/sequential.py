@@ -18,8 +18,6 @@ An operation with an unknown outcome may take effect at any time after the earli
 process, or never.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Mapping, Sequence
 from itertools import pairwise

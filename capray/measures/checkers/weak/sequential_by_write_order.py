@@ -12,8 +12,6 @@ cycle proves it (Shasha and Snir 1988). This module tries to guess such an order
 `sequential.py` falls back to a search if the guess fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -20,8 +20,6 @@ server had when it returned v is still there. With a version order, a write also
 is ordered before a write to its key that its session made or read earlier.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

@@ -23,8 +23,6 @@ observed, and requires "pre lookup(e)"); Burckhardt, "Principles of eventual con
 section 4.3.2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from capray.measures.checkers import problem_templates as templates

@@ -9,8 +9,6 @@ The set is an observed-remove set (Burckhardt, "Principles of eventual consisten
 4.3.2). A read returns the elements whose add is visible and is not observed by any visible remove.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ labels are wrapped. If a word is still wider than its category, all labels are r
 degrees.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A `CensoredPoint` is a point with such trials, and its marker is labelled with t
 that lie too close together for a label each share one count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from capray.plotting.curves.panels import CensoredPoint

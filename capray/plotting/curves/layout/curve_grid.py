@@ -5,8 +5,6 @@ title and scale is written once. If the facets do not fit side by side, the grid
 Each set of columns that lie side by side is called a band.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -8,8 +8,6 @@ In a narrow figure, each configuration's name moves above its row. The column fo
 then becomes a separate grid, with one panel for each configuration.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from textwrap import wrap

@@ -1,7 +1,5 @@
 """Choose the ranges and the ticks of a panel's axes, for both the drawing and the Plotly figure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 

@@ -3,8 +3,6 @@
 The band replaces the line's error bars, in both the SVG and the Plotly figure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 

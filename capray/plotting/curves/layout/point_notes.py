@@ -4,8 +4,6 @@ The lines of a panel often coincide, and so would their notes. A note moves away
 whole lines of text, because Plotly has no other way to move the text of a single point.
 """
 
-from __future__ import annotations
-
 from itertools import count
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ all paths fit into one panel. The numbers come from the ordinary curves against 
 both figures share their statistics, their caption and the format of their CSV.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Self

@@ -8,8 +8,6 @@ If markers of several paths coincide, the later ones are drawn as hollow rings a
 ones. Pixels count from the upper left corner of the plot area.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from itertools import count, groupby, pairwise

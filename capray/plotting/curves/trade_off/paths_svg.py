@@ -1,7 +1,5 @@
 """Draw the plots of one metric against another as SVG, at the places from `path_layout.py`."""
 
-from __future__ import annotations
-
 import math
 from html import escape
 

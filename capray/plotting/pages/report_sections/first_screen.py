@@ -8,8 +8,6 @@ Two menus choose the partition duration and the cluster size that the bar figure
 table show. The page holds the HTML for every choice, and its script shows the chosen one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from html import escape
 from typing import Any, NamedTuple

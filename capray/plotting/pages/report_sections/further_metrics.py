@@ -4,8 +4,6 @@ Each figure is the one that `plot_curves` draws for that metric. The page's data
 all figures, and the page's script shows the one that the menu selects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 

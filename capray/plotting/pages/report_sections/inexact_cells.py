@@ -1,7 +1,5 @@
 """Write the texts for those cells of the table of trials that hold a bound or an unknown value."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

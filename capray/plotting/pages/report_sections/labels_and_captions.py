@@ -3,8 +3,6 @@
 The metrics themselves are defined in `capray.measures`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Render the table of a sweep's points and its notes for the report."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 from itertools import groupby

@@ -4,8 +4,6 @@ The table covers one cluster size and one partition duration. The main metrics a
 others are in a folded second table.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from html import escape

@@ -4,8 +4,6 @@ The section says whether the results agree with the theorem. It then lists each 
 expected behaviour, which is the `note` in the sweep specification.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from html import escape
 

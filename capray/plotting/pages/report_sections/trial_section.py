@@ -7,8 +7,6 @@ To stay within `TRIAL_BYTES`, the section first drops the tooltips and then whol
 note lists.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -4,8 +4,6 @@ The rows are stored as compact JSON columns, which `page.js` sorts, filters and 
 with more than `MOST_ROWS` trials is shown as one row of means for each grid point.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from itertools import groupby

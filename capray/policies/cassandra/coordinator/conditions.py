@@ -8,8 +8,6 @@ A value that is written with a TTL expires at a whole second of the clock of the
 compares the expiry time with the clock of the read's coordinator (ReadCommand.nowInSec).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, ClassVar
 

@@ -21,8 +21,6 @@ left behind, reads the row, proposes and commits.
   the coordinator's clock.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -12,8 +12,6 @@
   (net.RequestCallbacks).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -15,8 +15,6 @@ All arithmetic uses integers, to be identical on every CPU. The weight e**(0.75 
 2**(t / half-life) from a table of 64 steps. As in the real reservoir, t counts whole seconds.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence

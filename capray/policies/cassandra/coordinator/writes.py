@@ -9,8 +9,6 @@
 - A coordinator never uses a timestamp twice (service.ClientState.getTimestamp).
 """
 
-from __future__ import annotations
-
 import msgspec
 from mypy_extensions import mypyc_attr
 

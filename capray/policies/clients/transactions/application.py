@@ -16,8 +16,6 @@ Simplifications:
 - A cancel request travels on the session's own connection, and not on a new connection.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Any
 

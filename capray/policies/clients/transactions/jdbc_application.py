@@ -10,8 +10,6 @@ Simplifications:
 - The simplifications of the `jdbc` and `transactions` libraries apply too.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Literal
 
 from capray.policies.clients.base import Time

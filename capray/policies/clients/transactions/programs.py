@@ -5,8 +5,6 @@ yield THINK or PAUSE to let time pass. Programs do not handle errors, because ap
 stops resuming a program whose transaction has failed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from typing import NamedTuple
 

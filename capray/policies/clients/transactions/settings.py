@@ -1,7 +1,5 @@
 """The settings of a client that runs transactions, which a scenario gives in `[transactions]`."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta, field

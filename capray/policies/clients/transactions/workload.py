@@ -5,8 +5,6 @@ become checks of several rows. For the on-call workload, clients form pairs of d
 rounds. The workload's rate is the number of rounds per second, and each round has new rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import count
 

@@ -19,8 +19,6 @@ Sources: PostgreSQL 15 manual 13.2 (isolation), 13.3 (locks), 20.11 and 20.12 (t
 (hot standby).
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Protocol

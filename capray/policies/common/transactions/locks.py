@@ -7,8 +7,6 @@ the row when that holder ends. capray/policies/postgres/row_locks.py has the mea
 Sources: heapam.c, README.tuplock and deadlock.c of PostgreSQL 15.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from capray.replica import Stream

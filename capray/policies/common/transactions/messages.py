@@ -4,8 +4,6 @@ Every message carries the name of its connection in `session`.
 Source: PostgreSQL 15 manual 55.2 (protocol) and appendix A (error codes).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from capray.replica import RESPONSE, WRITE, Message, messages_in

@@ -5,8 +5,6 @@ to that tick. The table also reports applied and discarded versions to the trial
 Source: PostgreSQL 15 manual, 13.2.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 

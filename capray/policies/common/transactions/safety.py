@@ -1,7 +1,5 @@
 """The order of safety of the settings that the models of PostgreSQL servers share."""
 
-from __future__ import annotations
-
 from capray.replica.setting_safety import SafetyScore, safer_if_longer, safest_last
 
 TRANSACTION_SAFETY: dict[str, SafetyScore] = {

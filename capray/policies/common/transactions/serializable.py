@@ -10,8 +10,6 @@ The promotion of many locks to a table lock (max_pred_locks_per_relation) is not
 Sources: predicate.c of PostgreSQL 15, and Ports and Grittner, VLDB 2012.
 """
 
-from __future__ import annotations
-
 import re
 from collections import deque
 from collections.abc import Iterator

@@ -20,8 +20,6 @@ messages are retransmitted with the link's own timeout.
 Sources: Linux tcp(7) and net/ipv4/tcp_timer.c.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 `rdbms`, `postgres` and `patroni` share `TransactionSettings`, and `mysql` has its own settings.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from msgspec import Meta

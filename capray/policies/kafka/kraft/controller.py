@@ -5,8 +5,6 @@ BrokerHeartbeatManager. The controller applies its own metadata records at once,
 after they are committed. An inactive controller rejects requests with NOT_CONTROLLER.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, Protocol
 

@@ -9,8 +9,6 @@ The controller uses the first rule that yields a live broker:
 4. With unclean leader election, any live replica leads. Records that it lacks are lost.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ Every node builds an `Image` from the committed records, as in MetadataImage and
 PartitionRegistration.merge. `Epochs` is used by both the metadata log and the brokers' logs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

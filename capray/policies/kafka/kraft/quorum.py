@@ -12,8 +12,6 @@ The sources are KafkaRaftClient, QuorumState, LeaderState, FollowerState and Pro
   not respond.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Protocol

@@ -12,8 +12,6 @@ trial, and starts with the first broker, so that this broker leads the first key
 whether a broker is fenced when a topic partition is created.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from functools import lru_cache
 from itertools import islice, zip_longest

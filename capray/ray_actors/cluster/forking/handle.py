@@ -1,7 +1,5 @@
 """Start and stop the fork server from the driver."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import socket

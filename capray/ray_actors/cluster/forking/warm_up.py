@@ -8,8 +8,6 @@ The driver leaves the scenarios in a file in the server's private folder. They a
 faults and remote clients, because those can name the user's code, which the server must not import.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`capray course`: checks made from wrong answers, the page, and grades."""
 
-from __future__ import annotations
-
 import base64
 import csv
 import json

@@ -1,7 +1,5 @@
 """Where the engine for browsers cannot be had, one line says why. No registry is asked here."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

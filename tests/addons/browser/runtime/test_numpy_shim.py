@@ -4,8 +4,6 @@ Where a test here fails since new code asks more of numpy, add that to
 capray/addons/browser/runtime/numpy_shim/. With CAPRAY_FULL=1 all incidents are compared, else a few.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,8 +1,6 @@
 """What a page asks of its worker, asked here on CPython: stages by their addresses, and code of
 one's own with its mistakes."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import tomllib

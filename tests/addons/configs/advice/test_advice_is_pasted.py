@@ -1,7 +1,5 @@
 """Each fix, pasted where its heading says, gives the cluster that capray simulated for the fix."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

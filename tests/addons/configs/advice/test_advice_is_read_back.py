@@ -1,7 +1,5 @@
 """Every line that capray recommends gives the same value when `--set` or `--config` reads it."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterator
 from typing import Literal, get_args, get_origin

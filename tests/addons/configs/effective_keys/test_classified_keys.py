@@ -1,7 +1,5 @@
 """Each server's keys have the effect on `--require` that their class in tests/data/config_keys says."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A feature counts only if every server that needs it has it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Keys apply only to their servers, evidence overrides assumptions, and refusals name a cause."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The files decide which servers exist and what they do, and not the names of images or files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A setting at a place that no parser reads is applied or reported, and never overlooked."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """capray's parsers agree with the real programs. A test is skipped if its program is missing."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import socket

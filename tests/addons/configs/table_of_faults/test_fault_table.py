@@ -1,7 +1,5 @@
 """The table of faults: its rows, when it says that nothing is lost, and which fixes it accepts."""
 
-from __future__ import annotations
-
 import pytest
 
 import capray

@@ -1,7 +1,5 @@
 """Under `--config`, a lucky placement of a few keys confirms no limit, and servers are warm."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Each model reacts within the time that its profile states, also if a timeout is raised."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 

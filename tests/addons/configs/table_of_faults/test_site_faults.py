@@ -1,7 +1,5 @@
 """The rows of the table that lose a zone, a rack or a data centre, and the advice about them."""
 
-from __future__ import annotations
-
 import os
 import random
 

@@ -1,7 +1,5 @@
 """No length of a partition does clearly more harm than the table of faults shows."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,8 +1,6 @@
 """With what a story ends: the terminal, the table and the player say the same, and how far it
 reaches."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`--durations` accepts ranges with a step."""
 
-from __future__ import annotations
-
 import random
 import re
 

@@ -1,8 +1,6 @@
 """The page of a sweep while it runs: there early, renewed, and honest about a sweep that was
 stopped."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """`capray sweep` takes its policies, partition durations and cluster sizes as options."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

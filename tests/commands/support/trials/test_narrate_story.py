@@ -1,7 +1,5 @@
 """Stories: from a file's lines to a trial, and back to lines that a person reads."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """What a story says about increments, aborted transactions and serialization anomalies."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

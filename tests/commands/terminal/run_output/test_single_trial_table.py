@@ -1,7 +1,5 @@
 """The summary that `capray run` prints, for faults of every kind."""
 
-from __future__ import annotations
-
 import io
 import re
 from typing import Any

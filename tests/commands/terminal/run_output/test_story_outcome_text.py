@@ -1,7 +1,5 @@
 """The terminal distinguishes the ways in which a story's request can fail."""
 
-from __future__ import annotations
-
 import pytest
 
 from capray.commands.support.trials.narrate_story import narrate_story

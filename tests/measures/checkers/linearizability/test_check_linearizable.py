@@ -6,8 +6,6 @@ does, and tries every order. CAPRAY_FULL=1 runs 20,000 random histories for each
 minutes) instead of a few hundred.
 """
 
-from __future__ import annotations
-
 import os
 import resource
 import sys

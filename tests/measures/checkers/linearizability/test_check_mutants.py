@@ -4,8 +4,6 @@ definition expose every one.
 Each mutant is a module made from the changed source; nothing that other tests import is touched.
 """
 
-from __future__ import annotations
-
 import sys
 import types
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Queues without a search: the four things that a history of one must not have, and the same answer
 as the search on thousands of small histories."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

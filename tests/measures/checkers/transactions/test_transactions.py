@@ -1,7 +1,5 @@
 """Transactions: each anomaly by its name, every order tried, Elle's verdicts, a real PostgreSQL."""
 
-from __future__ import annotations
-
 import io
 import json
 import lzma

@@ -1,8 +1,6 @@
 """Counters and sets whose updates commute: every level against its definition by force on small
 histories, and stories with a name."""
 
-from __future__ import annotations
-
 from itertools import chain, combinations, permutations, product
 from typing import Any
 

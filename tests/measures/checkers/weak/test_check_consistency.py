@@ -4,8 +4,6 @@ against textbook histories.
 CAPRAY_FULL=1 runs 20,000 random histories for each instead of a few hundred.
 """
 
-from __future__ import annotations
-
 from itertools import permutations
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Sets that elements are removed from: every level against its definition by force on small
 histories, and stories with a name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain, combinations, permutations, product
 from typing import Any

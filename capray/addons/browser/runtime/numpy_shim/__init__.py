@@ -7,8 +7,6 @@ Unlike in numpy, integers do not overflow and scalars are Python's own types. A 
 raises AttributeError, and tests/addons/browser/runtime/test_numpy_shim.py fails if capray needs it.
 """
 
-from __future__ import annotations
-
 import sys
 
 

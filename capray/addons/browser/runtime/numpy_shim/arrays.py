@@ -3,8 +3,6 @@
 As in numpy, a slice or a row is a view, so changing it also changes the original array.
 """
 
-from __future__ import annotations
-
 import builtins
 import math
 import operator

@@ -2,8 +2,6 @@
 metrics. In the browser, this module is imported as `numpy`.
 """
 
-from __future__ import annotations
-
 import builtins
 import math
 import operator
