@@ -11,6 +11,7 @@ from capray.user_files.user_sources import extract_definitions_from_main_script
 
 SCRIPT = '''
 """Mine."""
+from __future__ import annotations
 import capray
 from capray.replica import *
 from capray.scenario.fault_kinds import FaultKind
