@@ -26,7 +26,7 @@ from generators.stored_real_trials import (
 from msgspec.structs import replace
 
 from capray import Results, run_sweep
-from capray.plotting.pages.stored_answer import ANSWER
+from capray.reports.pages.stored_answer import ANSWER
 from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.specification.selection import CAP_CLASSES
 

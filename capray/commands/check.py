@@ -226,7 +226,7 @@ def _check_each(
         if checked.anomalies is None:
             logs.take(name, ops, checked.evidence)
         if figure is not None and violation is not None:
-            from capray.plotting.export.violation_file import write_violation_figure
+            from capray.reports.export.violation_file import write_violation_figure
 
             write_violation_figure(
                 violation, " ".join(Path(file).name for file in group), len(ops), Path(figure)

@@ -27,7 +27,7 @@ from capray.commands.support.scripts.script_axes import FIXED_BY_REPORT, refuse_
 from capray.commands.support.sweeps.sweep_directory import SweepRequest, choose_directory
 from capray.commands.sweep_progress_and_report import Progress, print_plot_path
 from capray.commands.terminal.wrap_and_progress import print_wrapped
-from capray.plotting.study_reports.page import as_plain_text, write_main_figure
+from capray.reports.study_page import as_plain_text, write_main_figure
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import print_answers
 

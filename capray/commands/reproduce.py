@@ -67,7 +67,7 @@ from capray.user_files.source_notes import temporary_results
 if TYPE_CHECKING:
     from capray.addons.builtin_studies.pbs.study import BatchPlan
     from capray.commands.support.scripts.answer_check import AnswerChange
-    from capray.plotting.pages.stored_answer import ScriptAnswer
+    from capray.reports.pages.stored_answer import ScriptAnswer
 
 MOST_SHOWN = 100  # the most differences that --json lists
 SETTLING_CORRECTION = (
@@ -132,7 +132,7 @@ def _check_answer(
     if compute_answer is None:
         return None
     from capray.commands.support.scripts.answer_check import find_answer_change
-    from capray.plotting.pages.stored_answer import load_script_answer
+    from capray.reports.pages.stored_answer import load_script_answer
 
     results = Results(directory)
     stored = load_script_answer(directory, results.manifest())

@@ -37,12 +37,12 @@ from capray.common.atomic_write import (
 from capray.common.theme import format_count
 from capray.errors import InputError
 from capray.plotting.curves.curves_svg import draw_curves_svg
-from capray.plotting.curves_file import load_curves
-from capray.plotting.export.files import write_pictures
-from capray.plotting.headline_figure.sentences import describe_examples_at_point, headline
-from capray.plotting.pages.stored_answer import ANSWER, PLOT, digest_stamp
-from capray.plotting.pages.sweep_page import summarize_default_partition
-from capray.plotting.study_reports.page import as_plain_text, main_figure_name
+from capray.reports.curves_file import load_curves
+from capray.reports.export.files import write_pictures
+from capray.reports.pages.stored_answer import ANSWER, PLOT, digest_stamp
+from capray.reports.pages.sweep_page import summarize_default_partition
+from capray.reports.study_page import as_plain_text, main_figure_name
+from capray.summaries.headline.sentences import describe_examples_at_point, headline
 from capray.sweep.results import Results
 from capray.sweep.specification.study_registry import STUDIES, import_study_module
 from capray.sweep.storage.manifest import Manifest

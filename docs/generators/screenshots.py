@@ -15,7 +15,7 @@ from capray.addons.play.site.story_presentation import load_presentation
 from capray.commands.experiment import parse_request
 from capray.plotting.curves.curves_svg import NARROW
 from capray.plotting.drawing.canvas import render_svg_versions
-from capray.plotting.pages.curves_html import OWN_PAGE
+from capray.reports.pages.curves_html import OWN_PAGE
 from capray.simulation.trial import simulate
 from capray.sweep.run import run_sweep
 from capray.sweep.specification.study_registry import import_study_module

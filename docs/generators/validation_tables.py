@@ -21,8 +21,8 @@ from capray.measures.readings import (
     read,
     word,
 )
-from capray.plotting.points.applicability import is_loss_measurable
 from capray.policies.profiles import all_profiles
+from capray.summaries.points.applicability import is_loss_measurable
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import group_by
 from generators.doc_pages import ROOT, markdown_table

@@ -8,8 +8,8 @@ import pytest
 from support.tiny_sweep import TINY_SWEEP
 
 from capray.commands import sweep_progress_and_report as module
-from capray.plotting.results_directory import write_report
 from capray.ray_actors.engines.engine import EngineConfig
+from capray.reports.results_directory import write_report
 
 pytestmark = pytest.mark.slow
 
@@ -52,7 +52,7 @@ def test_pages_are_rendered_again_exactly_if_something_has_changed(
         lambda: (out / "plot.html").write_text("cut"),
         lambda: (out / "report.html").write_bytes(report[:5000]),
         lambda: write_report(out, metrics=["latency_p99"]),
-        lambda: monkeypatch.setattr("capray.plotting.drawn_pages.display_source_digest", str),
+        lambda: monkeypatch.setattr("capray.reports.drawn_pages.display_source_digest", str),
     ]
     for change in changes:
         change()

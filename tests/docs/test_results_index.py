@@ -19,7 +19,7 @@ from support.tiny_sweep import TINY_SWEEP
 
 from capray import Results, run_sweep
 from capray.plotting.curves.correction_notes import describe_pending_corrections
-from capray.plotting.pages.stored_answer import first_sentence
+from capray.reports.pages.stored_answer import first_sentence
 
 
 @pytest.mark.extended

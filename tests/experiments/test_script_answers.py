@@ -8,7 +8,7 @@ import polars as pl
 import pytest
 
 import capray
-from capray.plotting.pages.sweep_page import summarize_default_partition
+from capray.reports.pages.sweep_page import summarize_default_partition
 from capray.sweep.grid import build_trial_scenario, points, sweep_to_dict
 from capray.sweep.study_framework.scripts import load_script
 

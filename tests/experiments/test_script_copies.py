@@ -25,7 +25,7 @@ import pytest
 import capray
 from capray.commands import experiment
 from capray.commands.experiment import parse_request
-from capray.plotting.study_reports.page import as_plain_text
+from capray.reports.study_page import as_plain_text
 from capray.sweep.study_framework import scripts as script_files
 from capray.sweep.study_framework.scripts import scripts
 from capray.sweep.study_framework.study import read_study_results

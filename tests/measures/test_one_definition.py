@@ -24,8 +24,8 @@ from capray.measures.conditions import contradicting_column
 from capray.measures.measure import DEFINITIONS, find_column
 from capray.measures.readings import NEVER, NODE_GAP, NODE_OUTAGE, Doubt, Kind, is_unsettled, read
 from capray.measures.story_expectations import MeasuredRecord, judge
-from capray.plotting.curves_file import load_curves
 from capray.policies import POLICIES
+from capray.reports.curves_file import load_curves
 from capray.sweep.compare import (
     Thresholds,
     compare_rows,

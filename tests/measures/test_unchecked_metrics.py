@@ -54,7 +54,7 @@ EXAMPLES = {
     "measures/service/test_outages_of_random_groups.py": "outage_lower_bound",
     "measures/test_idle_clients.py": "outage_unresolved",
     "measures/test_loss_since_start.py": "loss_reaches_start",
-    "plotting/sweep_summary/test_never_worked.py": "never_worked",
+    "summaries/sweep_summary/test_never_worked.py": "never_worked",
     "policies/common/test_policy_transactions.py": "isolation nobody_on_call transfers_lost",
     "simulation/test_planned_restarts.py": "failed_requests restart_time",
     "simulation/test_settling.py": "unsettled",

@@ -18,8 +18,8 @@ from capray.addons.play.site.story_presentation import load_presentation
 from capray.common.theme import DARK, LIGHT
 from capray.plotting.drawing.canvas import PAGE
 from capray.plotting.headline_figure.bars import draw_headline_bars
-from capray.plotting.headline_figure.sentences import headline
-from capray.plotting.pages.sweep_page import summarize_default_partition, write_report
+from capray.reports.pages.sweep_page import summarize_default_partition, write_report
+from capray.summaries.headline.sentences import headline
 from capray.sweep.results import Results
 
 pytestmark = [

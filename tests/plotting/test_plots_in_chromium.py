@@ -18,10 +18,10 @@ from support.recordings import OLD_RESULTS
 from support.text_collisions import find_text_faults, open_figures
 
 import capray
-from capray.plotting.curves_file import CurvesFigure
-from capray.plotting.export.files import PictureFormat, lay_out_picture
-from capray.plotting.export.paper_fit import adapt_for_paper
-from capray.plotting.pages.html import embed_plot, figure_page_text
+from capray.reports.curves_file import CurvesFigure
+from capray.reports.export.files import PictureFormat, lay_out_picture
+from capray.reports.export.paper_fit import adapt_for_paper
+from capray.reports.pages.html import embed_plot, figure_page_text
 from capray.sweep.study_framework.scripts import scripts
 from capray.sweep.study_framework.study import figures
 

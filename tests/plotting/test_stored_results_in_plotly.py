@@ -10,7 +10,7 @@ from support.recordings import OLD_RESULTS
 
 import capray
 from capray.plotting.curves.layout.plot_frame import REAL_TRIAL
-from capray.plotting.results_directory import _figures
+from capray.reports.results_directory import _figures
 
 pytestmark = pytest.mark.extended
 RESULTS = ROOT / "results"

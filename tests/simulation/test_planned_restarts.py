@@ -8,7 +8,6 @@ from capray.commands.terminal.run_output.trial_text import list_key_metrics, lis
 from capray.errors import InputError, InputWarning
 from capray.explaining.trial.headline import describe_trial_outcome
 from capray.explaining.trial.summary import summarize_trial
-from capray.plotting.headline_figure.summary_by_database import rows_of_point
 from capray.record.record import Record
 from capray.replica import SECOND, Message, Replica
 from capray.scenario.faults import Fault
@@ -17,6 +16,7 @@ from capray.scenario.scenario import from_dict
 from capray.scenario.stories.steps import format_step_line, read_step
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.windowed import simulate_in_windows
+from capray.summaries.headline.summary_by_database import rows_of_point
 
 
 class Hello(Message):

@@ -3,13 +3,13 @@
 from typing import Any
 
 from capray.commands.terminal.sweep_summary import format_sweep_summary
-from capray.plotting.headline_figure.summary_by_database import (
+from capray.reports.pages.sweep_page import prepare_summary_rows
+from capray.summaries.headline.summary_by_database import (
     PartitionSummary,
     summarize_partition,
 )
-from capray.plotting.pages.sweep_page import prepare_summary_rows
-from capray.plotting.points.plot_series import normalize_rows
-from capray.plotting.sweep_summary.summary import summarize_sweep
+from capray.summaries.points.plot_series import normalize_rows
+from capray.summaries.sweep_summary.summary import summarize_sweep
 
 S = 1_000_000
 

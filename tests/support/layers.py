@@ -10,7 +10,8 @@ SCRIPTS = sorted((PACKAGE.parent / "experiments").glob("*.py"))
 # Each top-level folder may import only those before it.
 CORE = [
     *("common", "record", "replica", "policies", "scenario", "simulation"),
-    *("user_files", "ray_actors", "measures", "sweep", "explaining", "plotting"),
+    *("user_files", "ray_actors", "measures", "sweep", "explaining"),
+    *("summaries", "plotting", "reports"),
 ]
 FOLDERS = [*CORE, "addons", "commands"]
 # The finer rules: each layer with the other layers that it may import, in addition to `common`. They
@@ -30,34 +31,33 @@ MAY_IMPORT = {
     "sweep": "record replica policies scenario simulation user_files ray_actors measures",
     "sweep/study_framework": "record replica policies scenario measures sweep",
     "explaining": "record replica policies scenario measures/checkers measures sweep",
-    "plotting/pages": "record replica policies measures/checkers measures sweep explaining",
-    "plotting/study_reports": "policies measures sweep sweep/study_framework explaining plotting/pages",
-    "plotting": "record replica policies scenario measures sweep sweep/study_framework explaining plotting/pages plotting/study_reports",
+    "summaries": "record replica policies measures/checkers measures sweep explaining",
+    "plotting": "record replica policies measures/checkers measures sweep explaining summaries",
+    "plotting/study_reports": "policies measures sweep sweep/study_framework explaining summaries plotting",
+    "reports": "record replica policies scenario measures/checkers measures sweep sweep/study_framework explaining summaries plotting plotting/study_reports",
     "addons": "",
     "addons/html_page": "",
     "addons/guarantees": "record replica policies scenario simulation measures/checkers measures",
     "addons/real_servers": "record replica policies scenario simulation ray_actors measures",
-    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining plotting/pages plotting/study_reports addons/guarantees addons/real_servers",
-    "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep sweep/study_framework explaining plotting/pages plotting/study_reports addons/builtin_studies",
-    "addons/why": "record replica policies scenario simulation measures sweep explaining plotting/pages",
-    "addons/searching": "record replica policies scenario simulation user_files ray_actors measures/checkers measures sweep explaining plotting/pages addons/guarantees",
+    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/real_servers",
+    "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/builtin_studies",
+    "addons/why": "record replica policies scenario simulation measures sweep explaining summaries plotting reports",
+    "addons/searching": "record replica policies scenario simulation user_files ray_actors measures/checkers measures sweep explaining summaries plotting reports addons/guarantees",
     "addons/play": "record replica policies scenario simulation ray_actors measures/checkers measures addons/html_page",
-    "addons/play/report_sections": "sweep explaining plotting/pages addons/play",
-    "addons/choose": "record replica policies scenario ray_actors measures sweep explaining plotting/pages addons/html_page",
+    "addons/play/report_sections": "sweep explaining summaries plotting reports addons/play",
+    "addons/choose": "record replica policies scenario ray_actors measures sweep explaining summaries plotting reports addons/html_page",
     "addons/configs": "record replica policies scenario simulation ray_actors measures addons/html_page addons/real_servers addons/choose",
     "addons/browser": "record replica policies scenario ray_actors measures addons/searching addons/play",
-    "commands": "record replica policies scenario user_files ray_actors measures/checkers measures sweep sweep/study_framework explaining plotting/pages plotting/study_reports plotting addons/real_servers addons/builtin_studies addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
+    "commands": "record replica policies scenario user_files ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/real_servers addons/builtin_studies addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
 }
 # The files that belong to another layer than their path says. A database's part belongs to the layer
-# that uses it, and the folders of the figures and the pages are one layer.
+# that uses it.
 OTHER_LAYERS = {
     "errors.py": "common",
     "version.py": "common",
     "experiments.py": "common",
     "policies/*/client_library.py": "policies/clients",
     "policies/redis/client_redlock.py": "policies/clients",
-    "plotting/study_reports/*": "plotting/study_reports",
-    "plotting/*/*": "plotting/pages",
     "addons/databases/*/guarantees.py": "addons/guarantees",
     "addons/databases/*/real_server*": "addons/real_servers",
     "addons/databases/*/search*": "addons/searching",
@@ -65,7 +65,7 @@ OTHER_LAYERS = {
     "addons/databases/*/config*": "addons/configs",
     "addons/databases/*/advice.py": "addons/configs",
 }
-# The only part of `scenario` that `measures` and `plotting/pages` may import, for a fault's description.
+# The only part of `scenario` that the layers without `scenario` may import, for a fault's description.
 FAULT_KINDS = "capray.scenario.fault_kinds"
 
 

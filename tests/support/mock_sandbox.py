@@ -48,6 +48,6 @@ def replace_sandbox(tmp_path, monkeypatch):
     monkeypatch.setattr(engine, "plan_trial", plan_trial)
     monkeypatch.setattr("capray.commands.support.trials.real_trial.plan_trial", plan_trial)
     monkeypatch.setattr(engine, "run_side_by_side", run_side_by_side)
-    monkeypatch.setattr("capray.plotting.results_directory.keep_lesson", lambda _: None)
+    monkeypatch.setattr("capray.reports.results_directory.keep_lesson", lambda _: None)
     monkeypatch.chdir(tmp_path)
     return state

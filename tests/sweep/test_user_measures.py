@@ -8,7 +8,7 @@ from support.tiny_sweep import TINY_SWEEP
 
 import capray
 from capray.errors import InputError, TrialsFailed
-from capray.plotting.pages.report_sections.labels_and_captions import select_measure_columns
+from capray.reports.pages.report_sections.labels_and_captions import select_measure_columns
 from capray.sweep.compare import default_metrics_to_compare
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep

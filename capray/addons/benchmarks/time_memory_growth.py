@@ -177,7 +177,7 @@ def draw(found: dict[str, list[Point]], path: str) -> None:
     from plotly.subplots import make_subplots
 
     from capray.plotting.drawing.style import COLOURS, apply_common_layout
-    from capray.plotting.export.files import write_figure
+    from capray.reports.export.files import write_figure
 
     page = make_subplots(rows=2, cols=3, vertical_spacing=0.16, horizontal_spacing=0.08)
     for column, (against, points) in enumerate(found.items(), 1):

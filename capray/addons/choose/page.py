@@ -28,7 +28,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import make_units_nonbreaking
 from capray.errors import show_us
 from capray.plotting.drawing.canvas import PAGE, render_responsive
-from capray.plotting.headline_figure.summary_by_database import (
+from capray.summaries.headline.summary_by_database import (
     DatabaseSummary,
     PartitionSummary,
     summarize_partition,

@@ -16,9 +16,9 @@ from capray.common.theme import format_count, join_names
 from capray.errors import UNITS_US, duration_us
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.plotting.captions.unsettled_trials import can_grow
 from capray.policies.display_names import policy_name
 from capray.policies.profiles import registered_profile
+from capray.summaries.captions.unsettled_trials import can_grow
 
 CAP_TRADE_OFF = "No configuration stayed both linearizable and available on both sides."
 CUT_WHY = (

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from capray.common.theme import LIGHT, make_units_nonbreaking, percent
 from capray.plotting.drawing.canvas import Drawing
 from capray.plotting.headline_figure.dots import NARROW, DotsDrawing
-from capray.plotting.headline_figure.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.summaries.headline.summary_by_database import DatabaseSummary, PartitionSummary
 
 WIDE, PHONE = 1100, 372  # pixels
 NAMED, FITS = 306, 27  # pixels for a name, and the characters that fit at the normal font size

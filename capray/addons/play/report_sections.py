@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.common.bare_durations import collect_bare_durations
-from capray.plotting.pages.run_page import StorySection
+from capray.reports.pages.run_page import StorySection
 
 
 @cache

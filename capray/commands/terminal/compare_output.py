@@ -11,7 +11,7 @@ from rich.text import Text
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 from capray.common.display_table import DisplayTable, text_width
 from capray.common.theme import TERMINAL
-from capray.plotting.comparison.sentences import NarratedComparison
+from capray.summaries.comparison.sentences import NarratedComparison
 from capray.sweep.comparison.point_differences import SIDES
 
 LONGEST_HEADING = 10  # The columns of results with longer names are called first and second.

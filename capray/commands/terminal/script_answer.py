@@ -4,9 +4,9 @@ from collections.abc import Sequence
 
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.common.plain_data import Row
-from capray.plotting.captions.answer_caveats import describe_answer_caveats
-from capray.plotting.captions.conditions import describe_conditions
-from capray.plotting.study_reports.page import as_plain_text
+from capray.reports.study_page import as_plain_text
+from capray.summaries.captions.answer_caveats import describe_answer_caveats
+from capray.summaries.captions.conditions import describe_conditions
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.measured_vs_published import describe_agreement, print_answers
 from capray.sweep.study_framework.study import StudyResults, page_of_answers
@@ -21,7 +21,7 @@ def print_own_answer(text: str, rows: Sequence[Row], manifest: Manifest) -> None
 
 def print_conditions_of_answer(rows: Sequence[Row], manifest: Manifest) -> None:
     """Print what a script's answer must not hide about convergence and its policies' conditions."""
-    from capray.plotting.pages.sweep_page import prepare_summary_rows  # It is slow to import.
+    from capray.reports.pages.sweep_page import prepare_summary_rows  # It is slow to import.
 
     conditions = describe_conditions(prepare_summary_rows(rows, manifest))
     if text := " ".join(filter(None, (conditions.convergence, *conditions.notes))):

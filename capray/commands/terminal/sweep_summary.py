@@ -16,10 +16,10 @@ from capray.commands.terminal.wrap_and_progress import columns
 from capray.common.display_table import DEFAULT_GAP, DisplayTable, TableCell, text_width
 from capray.common.plain_data import Row
 from capray.common.theme import TERMINAL
-from capray.plotting.pages.sweep_page import prepare_summary_rows, summarize_default_partition
-from capray.plotting.points.declared_facts import find_named_columns, is_nine_database_sweep
-from capray.plotting.sweep_summary.point_table import PointCell, PointColumn, PointTable
-from capray.plotting.sweep_summary.summary import SweepSummary, summarize_sweep
+from capray.reports.pages.sweep_page import prepare_summary_rows, summarize_default_partition
+from capray.summaries.points.declared_facts import find_named_columns, is_nine_database_sweep
+from capray.summaries.sweep_summary.point_table import PointCell, PointColumn, PointTable
+from capray.summaries.sweep_summary.summary import SweepSummary, summarize_sweep
 from capray.sweep.storage.manifest import Manifest
 
 

@@ -8,12 +8,6 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of, phase_of
 from capray.measures.readings import read, timed_metric_of
-from capray.plotting.comparison.change_size import is_decided
-from capray.plotting.comparison.comparison_table import (
-    ComparedPoint,
-    ComparedValue,
-    list_compared_values,
-)
 from capray.plotting.curves.axes import (
     arrange_trials,
     name_own_configurations,
@@ -32,10 +26,16 @@ from capray.plotting.curves.panels import (
     with_all_clients,
 )
 from capray.plotting.curves.several_results import PlottedResult, combine_results
-from capray.plotting.points.curve_dimensions import result_name
-from capray.plotting.points.default_point import default_size_and_duration
-from capray.plotting.points.metric_titles import join_titles
 from capray.record.stored_records import is_real
+from capray.summaries.comparison.change_size import is_decided
+from capray.summaries.comparison.comparison_table import (
+    ComparedPoint,
+    ComparedValue,
+    list_compared_values,
+)
+from capray.summaries.points.curve_dimensions import result_name
+from capray.summaries.points.default_point import default_size_and_duration
+from capray.summaries.points.metric_titles import join_titles
 from capray.sweep.comparison.trial_lengths import is_request_fraction
 from capray.sweep.comparison.verdicts import is_damage
 from capray.sweep.storage.manifest import NO_MANIFEST

@@ -10,8 +10,8 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, findings_of
-from capray.plotting.points.applicability import is_loss_measurable
-from capray.plotting.points.plot_series import measure_value
+from capray.summaries.points.applicability import is_loss_measurable
+from capray.summaries.points.plot_series import measure_value
 
 
 def describe_absent_anomaly(rows: Sequence[Row], column: str) -> str:

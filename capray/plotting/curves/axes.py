@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import InputError, duration_us, invalid_value, unknown_name
-from capray.plotting.points.curve_dimensions import (
+from capray.summaries.points.curve_dimensions import (
     DURATION,
     NODES,
     RESULT,
@@ -23,7 +23,7 @@ from capray.plotting.points.curve_dimensions import (
     find_dimensions,
     result_name,
 )
-from capray.plotting.points.plot_series import LINE_NAME, merge_names_across_sizes
+from capray.summaries.points.plot_series import LINE_NAME, merge_names_across_sizes
 from capray.sweep.user_measures import AXIS_PREFIX
 
 __all__ = ["DURATION", "NODES", "Tick"]

@@ -30,12 +30,12 @@ from capray.plotting.curves.sides import (
     lacks_majority,
     mixes_even_and_uneven_splits,
 )
-from capray.plotting.points.applicability import (
+from capray.record.stored_records import is_real
+from capray.summaries.points.applicability import (
     overwrites_conflicting_writes,
 )
-from capray.plotting.points.curve_dimensions import RESULT, Tick, result_name
-from capray.plotting.points.times_after_heal import warn_of_jumps
-from capray.record.stored_records import is_real
+from capray.summaries.points.curve_dimensions import RESULT, Tick, result_name
+from capray.summaries.points.times_after_heal import warn_of_jumps
 from capray.sweep.storage.manifest import Manifest
 
 if TYPE_CHECKING:

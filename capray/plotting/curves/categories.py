@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from capray.plotting.curves.axes import CONFIGURATION, Tick
 from capray.plotting.curves.panels import CensoredPoint, CurvePoint, Curves, Panel
-from capray.plotting.points.curve_dimensions import find_dimensions
+from capray.summaries.points.curve_dimensions import find_dimensions
 
 WIDEST_STEP = 0.18  # The distance between the points of one category, relative to its width.
 WIDEST_GROUP = 0.7

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from capray.measures.measure import definition_of, phase_of
 from capray.plotting.curves.panels import AVAILABILITY, MINORITY, STALE_READS, TITLE, Metric, Panel
-from capray.plotting.points.metric_titles import join_titles
+from capray.summaries.points.metric_titles import join_titles
 
 WHOLE_TRIAL = ", whole trial"
 LONGEST_TITLE = 70  # characters

@@ -56,15 +56,15 @@ from capray.plotting.drawing.configuration_styles import (
     make_distinguishable,
 )
 from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
-from capray.plotting.points.applicability import has_remote_clients, is_loss_measurable
-from capray.plotting.points.curve_dimensions import RESULT, result_name
-from capray.plotting.points.curve_points import PointSummary, summarize_point
-from capray.plotting.points.declared_facts import find_named_columns
-from capray.plotting.points.default_point import default_size_and_duration
-from capray.plotting.points.metric_titles import title_of
-from capray.plotting.points.plot_series import Estimate, read_point
-from capray.plotting.points.times_after_heal import are_sparse, runs_from_heal
 from capray.record.stored_records import is_real
+from capray.summaries.points.applicability import has_remote_clients, is_loss_measurable
+from capray.summaries.points.curve_dimensions import RESULT, result_name
+from capray.summaries.points.curve_points import PointSummary, summarize_point
+from capray.summaries.points.declared_facts import find_named_columns
+from capray.summaries.points.default_point import default_size_and_duration
+from capray.summaries.points.metric_titles import title_of
+from capray.summaries.points.plot_series import Estimate, read_point
+from capray.summaries.points.times_after_heal import are_sparse, runs_from_heal
 from capray.sweep.results import resolve_metric_column
 from capray.sweep.storage.manifest import Manifest
 

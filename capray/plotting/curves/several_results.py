@@ -15,12 +15,12 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
-from capray.plotting.captions.display_names import add_display_names, variants_of
 from capray.plotting.curves.axes import line_label, name_own_configurations, own_line_label
 from capray.plotting.curves.panels import build_lines
 from capray.plotting.curves.result_names import contrast_results, name_directories
-from capray.plotting.points.curve_dimensions import RESULT, ResultTag
-from capray.plotting.points.plot_series import LINE_NAME, normalize_rows, sort_rows
+from capray.summaries.captions.display_names import add_display_names, variants_of
+from capray.summaries.points.curve_dimensions import RESULT, ResultTag
+from capray.summaries.points.plot_series import LINE_NAME, normalize_rows, sort_rows
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 
 from capray.common.plain_data import Row
 from capray.plotting.curves.axes import CurveAxis, line_label
-from capray.plotting.points.partition_sides import SIDES, measured_sides
+from capray.summaries.points.partition_sides import SIDES, measured_sides
 
 
 def lacks_majority(row: Row) -> bool:

@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
 from capray.plotting.curves.panels import STALE_READS, Curves, Metric, Panel
-from capray.plotting.points.applicability import (
+from capray.summaries.points.applicability import (
     is_loss_measurable,
     overwrites_conflicting_writes,
     stale_reads_apply,
 )
-from capray.plotting.points.plot_series import read_point
+from capray.summaries.points.plot_series import read_point
 
 WITHOUT_OVERWRITES = "excluding overwritten writes"
 

@@ -4,7 +4,7 @@ Each configuration has a row, and the rows are grouped by their worst result. Th
 the largest side is a bar to the right of the partition line, and that of each other side is a bar
 to the left. The parts of a bar that were stale reads or lost writes have their own fill. The wide
 layout has columns for the anomalies, and the narrow layout writes them below the bars. The numbers
-come from `plotting/headline_figure/summary_by_database.py`, and the texts from `plotting/headline_figure/cells.py`.
+come from `summaries/headline/summary_by_database.py`, and the texts from `summaries/headline/cells.py`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -21,7 +21,7 @@ from capray.common.theme import (
 )
 from capray.measures.readings import GROWTH_MARK
 from capray.plotting.drawing.canvas import Drawing
-from capray.plotting.headline_figure.cells import (
+from capray.summaries.headline.cells import (
     NOT_MEASURED,
     describe_figure,
     explain_terms,
@@ -31,13 +31,13 @@ from capray.plotting.headline_figure.cells import (
     has_rpo,
     list_results,
 )
-from capray.plotting.headline_figure.sentences import (
+from capray.summaries.headline.sentences import (
     format_partition_duration,
     headline,
 )
-from capray.plotting.headline_figure.summary_by_database import DatabaseSummary, PartitionSummary
-from capray.plotting.points.outcomes import has_distinct_outcomes
-from capray.plotting.points.summary_by_side import SideSummary
+from capray.summaries.headline.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.summaries.points.outcomes import has_distinct_outcomes
+from capray.summaries.points.summary_by_side import SideSummary
 
 TITLE = "Availability, stale reads and lost writes of each configuration"
 MARGIN, ROW, BAR_HEIGHT, GAP = 4, 21, 13, 5  # pixels; `GAP` lies beside the partition line

@@ -22,10 +22,10 @@ from capray.plotting.curves.layout.plot_frame import Pen, PlotArea, PlotFrame, d
 from capray.plotting.curves.panels import AVAILABILITY, CurvePoint, Panel
 from capray.plotting.drawing.canvas import PAGE, Drawing, wrap_evenly
 from capray.plotting.drawing.style import LineStyle, format_estimate_briefly
-from capray.plotting.headline_figure.sentences import format_partition_duration
-from capray.plotting.headline_figure.summary_by_database import DatabaseSummary, PartitionSummary
-from capray.plotting.points.curve_points import summarize_point
-from capray.plotting.points.plot_series import Estimate, names_by_label
+from capray.summaries.headline.sentences import format_partition_duration
+from capray.summaries.headline.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.summaries.points.curve_points import summarize_point
+from capray.summaries.points.plot_series import Estimate, names_by_label
 
 WIDTH, HEIGHT = 246.0, 178.0
 LEFT, RIGHT, TOP, HIGH = 48.0, 234.0, 50.0, 96.0  # the plot area of a panel, in pixels

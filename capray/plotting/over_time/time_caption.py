@@ -10,17 +10,17 @@ from typing import NamedTuple
 from capray.common.theme import format_count, name_or_count_configurations
 from capray.errors import warn_input
 from capray.measures.measure import WINDOW_COUNTS
-from capray.plotting.captions.conditions import describe_conditions
 from capray.plotting.curves.caption import (
     describe_real_servers,
     describe_workload,
     warn_of_other_scenarios,
 )
 from capray.plotting.curves.correction_notes import ShownResult, describe_pending_corrections
-from capray.plotting.headline_figure.sentences import format_partition_duration
 from capray.plotting.over_time.time_curves import Overlap, TimeCurves, has_counts
-from capray.plotting.points.plot_series import BROKE
 from capray.replica import SECOND
+from capray.summaries.captions.conditions import describe_conditions
+from capray.summaries.headline.sentences import format_partition_duration
+from capray.summaries.points.plot_series import BROKE
 
 MOST_NAMED = 4  # More configurations than this are only counted.
 OVERLAP_REASONS: dict[Overlap, str] = {

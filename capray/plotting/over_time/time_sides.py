@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import sides_of
 from capray.measures.side_names import name_side, side_order
-from capray.plotting.points.partition_sides import (
+from capray.record.record import FaultWindow, Record
+from capray.summaries.points.partition_sides import (
     AVAILABILITY_OF,
     SIDES,
     list_given_names,
@@ -20,7 +21,6 @@ from capray.plotting.points.partition_sides import (
     measured_sides,
     name_measured_sides,
 )
-from capray.record.record import FaultWindow, Record
 from capray.sweep.running.window_counts import (
     MAJORITY,
     MINORITY,

@@ -1,6 +1,6 @@
 """Define `Page` and `Part`, which hold the content of a study's HTML report.
 
-`capray.plotting.study_reports.page` turns that content into HTML.
+`capray.reports.study_page` turns that content into HTML.
 """
 
 from collections.abc import Mapping, Sequence

@@ -38,6 +38,8 @@ DISPLAY_ONLY = (
     "commands/",
     "explaining/",
     "plotting/",
+    "reports/",
+    "summaries/",
     *(f"addons/{it}/" for it in ("benchmarks", "browser", "choose", "play", "why")),
 )
 # Only an installation has the scripts inside the package. They reach a row through its specification.

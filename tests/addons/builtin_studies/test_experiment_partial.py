@@ -31,7 +31,7 @@ from capray.addons.builtin_studies.partial_partition.rules import (
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.experiments.partial_partitions import CUT_US, POLICIES, REPORT, SHAPES
-from capray.plotting.study_reports.page import draw
+from capray.reports.study_page import draw
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.results import Results

@@ -42,7 +42,7 @@ from capray.addons.builtin_studies.pbs.study import (
 from capray.commands.reproduce import reproduce_directory
 from capray.commands.support.scripts.experiment_script_cli import parser
 from capray.errors import InputError
-from capray.plotting.results_directory import write_report as draw_any
+from capray.reports.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial
 from capray.sweep.compare import compare_rows
 

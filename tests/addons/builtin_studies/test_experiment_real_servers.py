@@ -328,7 +328,7 @@ def test_the_study_prints_json_rows_and_writes_a_report_and_figure(
     options = "--system postgres --variant leader_cut --for 2s --seeds 1 --engine local --json"
     options = [*options.split(), "--out", str(tmp_path / "out")]
     # simulated again, to be drawn: tests of the page have that
-    monkeypatch.setattr("capray.plotting.results_directory.replay_featured_trials", lambda *_: [])
+    monkeypatch.setattr("capray.reports.results_directory.replay_featured_trials", lambda *_: [])
     monkeypatch.setattr(sys, "argv", [str(ROOT / "experiments" / "real_servers.py"), *options])
     run_study("real_servers")
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]

@@ -20,8 +20,8 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.experiments.ladder import FAULTS, REPORT, RUNGS
 from capray.measures.checkers.weak.causal import check_pram
-from capray.plotting.study_reports.page import draw
 from capray.record.record import Record, Version
+from capray.reports.study_page import draw
 from capray.sweep.run import run_sweep
 from capray.sweep.study_framework.study import read_study_results
 

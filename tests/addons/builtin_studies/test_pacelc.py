@@ -8,8 +8,8 @@ from capray.addons.builtin_studies.pacelc import trials as pacelc
 from capray.addons.builtin_studies.pacelc.report import summarize_pacelc
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
-from capray.plotting.study_reports.page import draw
 from capray.record.record import Operation
+from capray.reports.study_page import draw
 from capray.sweep.run import run_sweep
 
 pytestmark = pytest.mark.extended

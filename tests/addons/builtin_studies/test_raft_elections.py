@@ -36,7 +36,7 @@ from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
 from capray.experiments import raft_elections as study
 from capray.measures.measure import measure
-from capray.plotting.study_reports.page import draw
+from capray.reports.study_page import draw
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import Trial, simulate
 from capray.sweep.grid import build_trial_scenario, points

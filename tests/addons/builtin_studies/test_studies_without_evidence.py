@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from capray.commands.experiment import parse_request
 from capray.measures.stored_doubts import STORED_DOUBTS
-from capray.plotting.study_reports.page import as_plain_text
+from capray.reports.study_page import as_plain_text
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 

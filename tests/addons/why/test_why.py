@@ -243,7 +243,7 @@ def test_the_report_in_the_output_directory_shows_the_cause_of_the_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("capray.addons.why.why", lambda *_: answer())
-    monkeypatch.setattr("capray.plotting.results_directory.keep_lesson", lambda _: None)
+    monkeypatch.setattr("capray.reports.results_directory.keep_lesson", lambda _: None)
     trial = NamedTrial(scenario=tossed(), seed=unlucky(tossed()))
     explain(trial, "", None, tmp_path / "new", False)
     assert capsys.readouterr().out.splitlines() == [

@@ -14,10 +14,10 @@ from support.headline_rows import EAGER, SLOW, S, summary_text
 
 import capray
 from capray.addons.builtin_studies.partition_sweep import GRIDS, build_partition_sweep
-from capray.plotting.headline_figure.summary_by_database import HEADINGS
-from capray.plotting.pages.report_sections.first_screen import build_sweep_overview
-from capray.plotting.pages.sweep_page import prepare_summary_rows
-from capray.plotting.points.declared_facts import is_nine_database_sweep
+from capray.reports.pages.report_sections.first_screen import build_sweep_overview
+from capray.reports.pages.sweep_page import prepare_summary_rows
+from capray.summaries.headline.summary_by_database import HEADINGS
+from capray.summaries.points.declared_facts import is_nine_database_sweep
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 

@@ -15,9 +15,9 @@ from capray.explaining.trial.story_formatting import print_story
 from capray.explaining.trial.summary import describe_trial, find_outcome_phases, summarize_trial
 from capray.explaining.violation.requests import describe_response
 from capray.measures.measure import measure
-from capray.plotting.pages.report_sections.trial_section import outcome_entropy
 from capray.plotting.single_trial.request_strips import draw_trial
 from capray.record.record import FaultWindow, Record
+from capray.reports.pages.report_sections.trial_section import outcome_entropy
 from capray.scenario.fault_kinds import KINDS, FaultKind
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict

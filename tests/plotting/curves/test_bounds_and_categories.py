@@ -13,7 +13,7 @@ from capray.plotting.curves.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.plotting.curves.layout.plot_frame import BOUND_MARKER
 from capray.plotting.curves.panels import curves_as_csv, metric_for
 from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
-from capray.plotting.curves_file import load_curves
+from capray.reports.curves_file import load_curves
 
 UNSETTLED = {"unsettled": "no leader", "unsettled_loss": True}
 METRICS = ["availability_during", "stale_read_fraction_during", "lost_writes"]

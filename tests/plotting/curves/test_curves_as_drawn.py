@@ -11,8 +11,8 @@ import capray
 from capray.errors import InputWarning
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.curves.plotly_sheet import SCREEN_WIDTH, plot_curves_as_drawn
-from capray.plotting.curves_file import load_curves
-from capray.plotting.pages.figure_html import strip_markup
+from capray.reports.curves_file import load_curves
+from capray.reports.pages.figure_html import strip_markup
 
 OVERWRITING = {"policy": "cassandra", "lost_writes": 0, "conflicts": 3, "linearizable": "invalid"}
 ROWS = [

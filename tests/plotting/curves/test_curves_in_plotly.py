@@ -7,8 +7,8 @@ from generators.chromium import CHROMIUM, open_browser
 from support.text_collisions import find_text_faults
 
 import capray
-from capray.plotting.curves_file import load_curves
-from capray.plotting.pages.html import embed_plot, figure_page_text
+from capray.reports.curves_file import load_curves
+from capray.reports.pages.html import embed_plot, figure_page_text
 
 
 def run(directory, nodes, durations=("1s", "4s"), **base):

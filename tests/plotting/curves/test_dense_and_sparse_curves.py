@@ -9,8 +9,8 @@ import capray
 from capray.plotting.curves.axes import Tick
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.curves.layout.point_notes import NotePlacer
-from capray.plotting.curves_file import load_curves
-from capray.plotting.points.times_after_heal import are_sparse, warn_of_jumps_in_table
+from capray.reports.curves_file import load_curves
+from capray.summaries.points.times_after_heal import are_sparse, warn_of_jumps_in_table
 
 SPARSE = (5, 20, 60)
 DENSE = range(2, 121, 2)

@@ -14,7 +14,7 @@ from support.recordings import OLD_RESULTS
 import capray
 from capray.plotting.comparison.curve_comparison import build_comparison_curves
 from capray.plotting.curves.several_results import PlottedResult
-from capray.plotting.curves_file import load_curves
+from capray.reports.curves_file import load_curves
 
 METRICS = ["availability_during", "lost_writes"]
 

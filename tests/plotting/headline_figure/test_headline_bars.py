@@ -7,19 +7,19 @@ from xml.etree import ElementTree
 import pytest
 
 from capray.plotting.headline_figure.bars import GAP, LOST_WIDTH, WIDE, draw_headline_bars
-from capray.plotting.headline_figure.cells import (
+from capray.summaries.headline.cells import (
     format_lost_writes,
     format_stale_reads,
     format_verdict,
 )
-from capray.plotting.headline_figure.summary_by_database import (
+from capray.summaries.headline.summary_by_database import (
     LOST,
     ONE,
     TWO,
     PartitionSummary,
     summarize_partition,
 )
-from capray.plotting.points.plot_series import normalize_rows
+from capray.summaries.points.plot_series import normalize_rows
 
 TRIAL = {
     "label": "mine",

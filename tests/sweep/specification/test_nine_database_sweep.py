@@ -10,7 +10,7 @@ import pytest
 
 from capray import Results
 from capray.addons.builtin_studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
-from capray.plotting.points.declared_facts import is_nine_database_sweep
+from capray.summaries.points.declared_facts import is_nine_database_sweep
 from capray.sweep.specification.nine_database_sweep import (
     NAMED_AFTER_PARTITION,
     NAMES,

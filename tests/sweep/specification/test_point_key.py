@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 import capray
 from capray.errors import InputWarning
-from capray.plotting.pages.sweep_page import prepare_summary_rows
-from capray.plotting.sweep_summary.point_table import group_trials_by_point
+from capray.reports.pages.sweep_page import prepare_summary_rows
+from capray.summaries.sweep_summary.point_table import group_trials_by_point
 from capray.sweep import grid, run
 from capray.sweep.specification.hidden_points import warn_about_hidden_points
 

@@ -10,7 +10,7 @@ import pytest
 from capray.errors import InputError
 from capray.measures import findings
 from capray.measures.definition import Anomaly
-from capray.plotting.pages import sweep_page
+from capray.reports.pages import sweep_page
 from capray.sweep.results import Results
 from capray.sweep.storage.compact_rows import CompactRow, column_names, compact_row
 from capray.sweep.storage.trial_lines import append_row

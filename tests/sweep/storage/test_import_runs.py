@@ -12,9 +12,9 @@ from support.recordings import REAL_SERVERS
 from capray.commands.compare import compare_directories
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
-from capray.plotting.results_directory import write_report
 from capray.record.history_files import write_history
 from capray.record.record import Operation
+from capray.reports.results_directory import write_report
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.results import Results

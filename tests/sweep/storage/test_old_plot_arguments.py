@@ -1,6 +1,6 @@
 """The arguments that `plot_curves` stored up to version 0.14.0 still describe their figure."""
 
-from capray.plotting.export.plot_arguments import ARGUMENTS_FILE, load_plot_arguments
+from capray.reports.export.plot_arguments import ARGUMENTS_FILE, load_plot_arguments
 
 
 def test_the_stored_names_of_metrics_are_read(tmp_path):

@@ -9,7 +9,7 @@ from support.git_project import write_files
 from capray import plot_curves, save_figures
 from capray.commands.reproduce import reproduce_directory
 from capray.errors import InputError
-from capray.plotting.pages.custom_figures import store_custom_figures
+from capray.reports.pages.custom_figures import store_custom_figures
 from capray.scenario.scenario import Scenario
 from capray.scenario.toml_format import read_toml
 from capray.sweep.grid import sweep_from_dict
@@ -277,7 +277,7 @@ def test_fresh_deletes_every_export_but_none_of_the_users_files(tmp_path, monkey
         run_sweep(sweep, tmp_path, "local", fresh=True)
         return {it for it in tmp_path.rglob("*") if not it.is_dir() and it.name != ".lock"}
 
-    monkeypatch.setattr("capray.plotting.export.files.write_pictures", write_empty_pictures)
+    monkeypatch.setattr("capray.reports.export.files.write_pictures", write_empty_pictures)
     variants = [{"label": "register", "policy": "abd"}]
     grids = [{"nodes": [3, 5], "durations": ["1s", "2s"]}]
     spec = {"variants": variants, "grids": grids, "seeds": 1, "at": "1s", "after": "1s"}

@@ -8,12 +8,12 @@ from capray.common.atomic_write import write_file
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.readings import GROWTH_NOTE, read
-from capray.plotting.captions.display_names import add_display_names
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.curves.panels import ALL_LOST_WRITES, Curves, Metric, build_curves
-from capray.plotting.pages.plot_page import write_plot_page
-from capray.plotting.pages.stored_answer import digest_stamp
-from capray.plotting.points.plot_series import normalize_rows
+from capray.reports.pages.plot_page import write_plot_page
+from capray.reports.pages.stored_answer import digest_stamp
+from capray.summaries.captions.display_names import add_display_names
+from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import Variant
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 from capray.sweep.results import Results

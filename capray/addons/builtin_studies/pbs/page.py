@@ -37,9 +37,9 @@ from capray.plotting.drawing.style import (
     assign_line_styles,
     legend_room,
 )
-from capray.plotting.points.plot_series import SymlogScale
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
-from capray.plotting.study_reports.page import write_study
+from capray.reports.study_page import write_study
+from capray.summaries.points.plot_series import SymlogScale
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import (
     PUBLICATION,

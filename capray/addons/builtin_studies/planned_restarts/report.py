@@ -10,11 +10,11 @@ from capray.common.atomic_write import write_file
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, join_names
 from capray.measures.readings import Kind, combine, mark_bound, read
-from capray.plotting.captions.mean_text import IN_SCRIPT
-from capray.plotting.pages.plot_page import write_plot_page
-from capray.plotting.pages.stored_answer import digest_stamp
 from capray.plotting.study_reports.cost_bars import CostRow, draw_cost_bars
 from capray.record.stored_records import find_real_results
+from capray.reports.pages.plot_page import write_plot_page
+from capray.reports.pages.stored_answer import digest_stamp
+from capray.summaries.captions.mean_text import IN_SCRIPT
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 from capray.sweep.results import Results
 from capray.sweep.study_framework.trial_readings import number_of

@@ -19,7 +19,6 @@ from capray.plotting.drawing.style import (
     dodge,
     legend_room,
 )
-from capray.plotting.points.plot_series import SymlogScale
 from capray.plotting.study_reports.drawing import (
     ColouredCell,
     describe_trial_count,
@@ -28,6 +27,7 @@ from capray.plotting.study_reports.drawing import (
     plot_cell_table,
 )
 from capray.replica import SECOND
+from capray.summaries.points.plot_series import SymlogScale
 from capray.sweep.grid import Sweep, Variant
 from capray.sweep.study_framework.measured_vs_published import Answer, answer_from, group_by
 from capray.sweep.study_framework.page_content import Page

@@ -11,17 +11,17 @@ import polars as pl
 
 from capray.common.theme import format_count, join_names, percent
 from capray.measures.readings import GROWTH_NOTE, read
-from capray.plotting.captions.mean_text import format_mean, format_mean_count
-from capray.plotting.captions.unsettled_trials import (
+from capray.plotting.drawing.style import apply_common_layout, assign_line_styles, hollow_marker
+from capray.plotting.study_reports.drawing import make_panels, make_scatter
+from capray.reports.pages.custom_figures import store_custom_figures
+from capray.reports.pages.plot_page import write_plot_page
+from capray.summaries.captions.mean_text import format_mean, format_mean_count
+from capray.summaries.captions.unsettled_trials import (
     can_grow,
     describe_unsettled_trials,
     mark_growth,
 )
-from capray.plotting.drawing.style import apply_common_layout, assign_line_styles, hollow_marker
-from capray.plotting.pages.custom_figures import store_custom_figures
-from capray.plotting.pages.plot_page import write_plot_page
-from capray.plotting.points.applicability import has_few_requests, stale_reads_apply
-from capray.plotting.study_reports.drawing import make_panels, make_scatter
+from capray.summaries.points.applicability import has_few_requests, stale_reads_apply
 from capray.sweep.results import Results
 from capray.sweep.storage.migration import about_by_label
 

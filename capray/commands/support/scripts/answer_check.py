@@ -3,7 +3,7 @@
 from itertools import zip_longest
 from typing import NamedTuple
 
-from capray.plotting.pages.stored_answer import SCRIPT_ANSWER, ScriptAnswer
+from capray.reports.pages.stored_answer import SCRIPT_ANSWER, ScriptAnswer
 from capray.version import VERSION
 
 

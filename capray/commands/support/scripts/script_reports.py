@@ -22,9 +22,9 @@ from capray.commands.sweep_progress_and_report import (
 from capray.commands.terminal.script_answer import print_study_answer
 from capray.common.theme import join_names
 from capray.errors import InputError, warn_input
-from capray.plotting.pages.custom_figures import store_custom_figures
-from capray.plotting.results_directory import draw_study
-from capray.plotting.study_reports.page import write_main_figure
+from capray.reports.pages.custom_figures import store_custom_figures
+from capray.reports.results_directory import draw_study
+from capray.reports.study_page import write_main_figure
 from capray.sweep.grid import Sweep
 from capray.sweep.running.trial_locations import summarize_where_trials_ran
 from capray.sweep.study_framework.study import Study, read_study_results

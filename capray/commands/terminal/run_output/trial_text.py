@@ -34,11 +34,11 @@ from capray.measures.side_names import (
     name_side_in_words,
     side_order,
 )
-from capray.plotting.captions.workload import describe_workload
 from capray.policies.profiles import profile_of, registered_profile
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import KindsWith
 from capray.scenario.scenario import Scenario
+from capray.summaries.captions.workload import describe_workload
 from capray.sweep.specification.partition_side_sizes import describe_zones
 from capray.sweep.specification.workload_and_faults import build_offered_load
 

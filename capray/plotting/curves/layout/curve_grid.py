@@ -30,7 +30,7 @@ from capray.plotting.curves.layout.plot_frame import (
 from capray.plotting.curves.panels import Curves, Metric, Panel, label_band
 from capray.plotting.curves.zero_metrics import WITHOUT_OVERWRITES
 from capray.plotting.drawing.canvas import text_width
-from capray.plotting.points.applicability import overwrites_conflicting_writes
+from capray.summaries.points.applicability import overwrites_conflicting_writes
 
 SCALE_WIDTH = 46  # pixels to the left of the first column
 GAP = 12  # pixels between two columns

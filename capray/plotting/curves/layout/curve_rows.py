@@ -49,8 +49,8 @@ from capray.plotting.curves.panels import (
 from capray.plotting.curves.zero_metrics import WITHOUT_OVERWRITES
 from capray.plotting.drawing.canvas import text_width, wrap_evenly
 from capray.plotting.drawing.style import LineStyle
-from capray.plotting.points.applicability import overwrites_conflicting_writes, stale_reads_apply
 from capray.policies.profiles import registered_profile
+from capray.summaries.points.applicability import overwrites_conflicting_writes, stale_reads_apply
 
 NAMES_BESIDE_FROM = 640  # The least width in pixels that has room for a column of names.
 NAME_WIDTH, SCALE_WIDTH, GAP = 128, 34, 8  # pixels: the names, a vertical scale, between columns

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 
 from capray.plotting.curves.axes import CurveAxis, Tick
 from capray.plotting.curves.panels import Metric, Panel
-from capray.plotting.points.plot_series import Estimate
+from capray.summaries.points.plot_series import Estimate
 
 LOG_FROM = 100  # A vertical axis gets a log scale if its values span this factor.
 FITTING_INTERVALS = 0.9  # The fraction of a band's intervals for which the scale makes room.

@@ -29,9 +29,9 @@ from capray.plotting.curves.panels import (
     Panel,
     build_curves,
 )
-from capray.plotting.points.applicability import stale_reads_apply
-from capray.plotting.points.curve_dimensions import RESULT, find_dimensions
-from capray.plotting.points.metric_titles import title_against
+from capray.summaries.points.applicability import stale_reads_apply
+from capray.summaries.points.curve_dimensions import RESULT, find_dimensions
+from capray.summaries.points.metric_titles import title_against
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 

@@ -32,7 +32,7 @@ from capray.plotting.drawing.label_placement import (
     place_label,
 )
 from capray.plotting.drawing.style import format_trial_coverage
-from capray.plotting.points.plot_series import describe_missing
+from capray.summaries.points.plot_series import describe_missing
 
 Pixel = tuple[float, float]
 # The distance of a band from its scale, and the room at each end, as fractions of the scale.

@@ -20,7 +20,7 @@ from capray.commands.support.sweeps.live_page_process import (
     mark_page_as_stopped,
     status_words,
 )
-from capray.plotting.results_directory import write_report
+from capray.reports.results_directory import write_report
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
 

@@ -11,8 +11,8 @@ from generators.doc_pages import ROOT
 
 import capray
 from capray.plotting.curves.trade_off.path_layout import lay_out_plots
-from capray.plotting.curves_file import load_curves
-from capray.plotting.export.for_print import build_print_figures
+from capray.reports.curves_file import load_curves
+from capray.reports.export.for_print import build_print_figures
 
 X = "stale_read_fraction_during"
 STALE, AVAILABLE = "stale_read_fraction_during", "availability_during"

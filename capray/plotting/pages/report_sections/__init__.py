@@ -1,1 +1,0 @@
-"""The sections of a sweep's report, which `capray.plotting.pages.sweep_page` assembles."""

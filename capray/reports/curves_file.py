@@ -1,0 +1,604 @@
+"""Provide `capray.plot_curves`, which writes the curves figure of a sweep or returns it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypedDict, Unpack, overload
+
+import plotly.graph_objects as go
+from msgspec.structs import replace
+
+from capray.common.atomic_write import (
+    clear_links,
+    write_file,
+)
+from capray.common.plain_data import Row
+from capray.common.theme import DARK, LIGHT, join_names
+from capray.errors import InputError, invalid_value, require_writable, unknown_name, warn_input
+from capray.plotting.curves.axes import CONFIGURATION, dimension_name, line_label, select_trials
+from capray.plotting.curves.correction_notes import note_corrections
+from capray.plotting.curves.curves_plotly import plot_curves_figure
+from capray.plotting.curves.curves_svg import (
+    LEAST_WIDTH,
+    WIDE,
+    draw_curves_svg,
+    fit_to_height,
+)
+from capray.plotting.curves.headings import title_for
+from capray.plotting.curves.panels import (
+    AVAILABILITY,
+    Curves,
+    Metric,
+    add_real_trials,
+    build_curves,
+    curves_as_csv,
+    require_metric,
+    with_all_clients,
+)
+from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
+from capray.plotting.curves.several_results import (
+    PlottedResult,
+    combine_results,
+    rows_for_plotting,
+    separate_configurations,
+)
+from capray.plotting.curves.trade_off.metric_paths import MetricPaths, build_metric_paths
+from capray.plotting.curves.trade_off.paths_plotly import plot_metric_paths
+from capray.plotting.drawing.restylable import build_restylable_figure
+from capray.reports.export.files import (
+    PictureFormat,
+    apply_picture_format,
+    require_picture_options,
+    resolve_file_format,
+    write_pictures,
+)
+from capray.reports.export.paper_fit import draw_curves_for_paper
+from capray.reports.export.plot_arguments import (
+    PlotArguments,
+    load_plot_arguments,
+    store_plot_arguments,
+)
+from capray.reports.export.result_files import refuse_file_of_results, write_numbers_beside
+from capray.reports.export.svg_conversion import POINT
+from capray.reports.pages.curves_html import curves_as_page
+from capray.reports.pages.plot_page import PLOT_PAGE
+from capray.summaries.points.curve_dimensions import RESULT, find_dimensions
+from capray.summaries.points.curve_points import STATISTICS
+from capray.summaries.points.plot_series import normalize_rows
+from capray.sweep.results import LazyRows, Results
+from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
+from capray.sweep.storage.rows import results_directory
+
+REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
+ResultsSource = str | Path | Results | Iterable[Row] | tuple[str, LazyRows]
+PlotSource = ResultsSource | Iterable[ResultsSource] | Mapping[str, ResultsSource]
+
+
+@dataclass
+class CurvesFigure:
+    """A figure from `plot_curves`, which a notebook shows. Assign to an attribute to change it.
+
+    Attributes:
+        title: The title above the figure. An empty title takes no room.
+        caption: The conditions of the trials, for the caption of a paper.
+        shows_caption: Whether the caption is drawn below the figure.
+        names: The name of each configuration, by its label. Delete an entry to hide its line.
+        width: The width in points, or 0 for the width of a screen.
+        font: The font family, or "" for the system's font.
+        dark: Whether the figure is drawn for a dark background.
+        height: The height in points, or 0 for the height that suits the panels.
+
+    Example:
+        >>> figure = plot_curves("results/mine")
+        >>> figure.title = "My protocol"
+        >>> figure.save("mine.svg").name
+        'mine.svg'
+    """
+
+    _curves: Curves = field(repr=False)
+    title: str
+    caption: str = field(repr=False)
+    shows_caption: bool
+    names: dict[str, str]
+    width: float
+    font: str
+    dark: bool
+    height: float = 0
+    # The results directory and the arguments from which an export can draw this figure again.
+    _origin: tuple[Path, PlotArguments] | None = field(default=None, repr=False)
+
+    def save(self, path: str | Path) -> Path:
+        """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
+
+        A CSV file of your own is kept, in a results directory under a new name, and a note says so.
+
+        An `.html` file shows the figure of `to_plotly(as_drawn=True)`. If that file is `plot.html`
+        in the results directory, `save_figures` exports the figure too.
+
+        Args:
+            path: A file that ends in `.svg`, `.html`, `.pdf` or `.png`.
+
+        Returns:
+            The path of the figure.
+
+        Raises:
+            InputError: An attribute is invalid, or the file cannot be written.
+        """
+        path = Path(path)
+        if require_figure_format(path, self.width, self.font, self.height) == "html":
+            self._save_page(path)
+        elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
+            raise InputError(f"path: {problem}")
+        write_numbers_beside(path, curves_as_csv(self._changed()))
+        return path
+
+    def to_plotly(self, *, as_drawn: bool = False) -> go.Figure:
+        """Convert the figure to a Plotly figure, of which every part can be changed.
+
+        Args:
+            as_drawn: Whether the figure has the rows, the columns and the fixed ranges of a saved
+                `.html` file. By default, the configurations are overlaid.
+
+        Returns:
+            A figure in which each line takes one colour of a `colorway` or a template, in the
+            order of the legend. It needs a width of 800 pixels or more, and its texts and margins
+            follow `font_size`.
+        """
+        curves = self._changed()
+        if as_drawn:
+            plain = plot_curves_as_drawn(curves)
+        elif isinstance(curves, MetricPaths):
+            plain = plot_metric_paths(curves)
+        else:
+            plain = plot_curves_figure(curves)
+        figure = build_restylable_figure(plain)
+        return figure.update_layout(font_family=self.font) if self.font else figure
+
+    def show(self, renderer: str | None = None, **options: Any) -> None:
+        """Show the figure of `to_plotly` in the notebook, or otherwise in a browser.
+
+        Args:
+            renderer: The name of a Plotly renderer. By default, Plotly chooses the renderer.
+            **options: Further arguments for Plotly's method `show`.
+        """
+        self.to_plotly().show(renderer, **options)
+
+    if not TYPE_CHECKING:  # Type checkers would otherwise accept every attribute.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            message = f"'CurvesFigure' object has no attribute {name!r}"
+            if not name.startswith("_") and hasattr(go.Figure, name):
+                message += f". It is not a Plotly figure, so use to_plotly().{name}"
+            raise AttributeError(message)
+
+    def _repr_svg_(self) -> str:
+        return apply_picture_format(self._draw(), PictureFormat(self.width, self.font))
+
+    def _save_page(self, path: Path) -> None:
+        page = curves_as_page(self._changed())
+        if not self._origin or path.parent.resolve() / path.name != self._origin[0] / PLOT_PAGE:
+            write_file("path", path, page)
+            return
+        directory, arguments = self._origin
+        write_file("path", clear_links(directory, PLOT_PAGE), page)
+        if self.title != self._curves.title:
+            arguments = replace(arguments, title=self.title or "")
+        if list(self.names.items()) != list(self._curves.configuration_names.items()):
+            arguments = replace(arguments, names=self.names)
+        caption = tuple(self._changed().caption.split(self._curves.caption))
+        store_plot_arguments(directory, replace(arguments, caption=caption))
+
+    def _draw(self) -> str:
+        require_picture_options((), self.width)
+        width = max(LEAST_WIDTH, round(self.width * POINT)) if self.width else WIDE
+        curves = self._changed()
+        _require_height(self.height)
+        if self.height:
+            pixels_per_pt = width / self.width if self.width else POINT
+            curves = fit_to_height(curves, width, self.height, pixels_per_pt)
+        return draw_curves_svg(curves, width, DARK if self.dark else LIGHT)
+
+    def _changed(self) -> Curves:
+        """Return the figure's data with the title, caption and line names that the user has set."""
+        known = self._curves.configuration_names
+        if not self.names or self.names.keys() - known.keys():
+            accepts = "names for one or more of the labels " + "; ".join(known)
+            raise invalid_value("names", list(self.names), accepts)
+        caption = self.caption if self.shows_caption else ""
+        return self._curves.with_names(self.names)._replace(title=self.title, caption=caption)
+
+
+class _Options(TypedDict, total=False):
+    metrics: Sequence[str]
+    labels: Sequence[str]
+    title: str
+    dark: bool
+    real: ResultsSource | None
+    width: float
+    font: str
+    overlay: bool | None
+    x: str
+    by: str
+    where: Mapping[str, object]
+    statistic: str
+    height: float
+
+
+@overload
+def plot_curves(results: PlotSource, path: str | Path, **options: Unpack[_Options]) -> Path: ...
+@overload
+def plot_curves(results: PlotSource, **options: Unpack[_Options]) -> CurvesFigure: ...
+def plot_curves(
+    results: PlotSource,
+    path: str | Path | None = None,
+    *,
+    metrics: Sequence[str] = (),
+    labels: Sequence[str] = (),
+    title: str = "",
+    dark: bool = False,
+    real: ResultsSource | None = None,
+    width: float = 0,
+    font: str = "",
+    overlay: bool | None = None,
+    x: str = "",
+    by: str = "",
+    where: Mapping[str, object] = {},
+    statistic: str = "mean",
+    height: float = 0,
+) -> Path | CurvesFigure:
+    """Plot a sweep's metrics at every point of its grid.
+
+    A sweep with two axes gets a line for each value of the second, and further axes add panels. If
+    the trials at one point fall into clearly separate groups, each trial is also drawn as a small
+    ring. Trials that never recovered are counted in a band above the axis.
+
+    A line of 20 or more points has small markers, and a band for its intervals. No line joins times
+    after the heal, such as the time to converge, if the partition durations are far apart.
+
+    Several results become the further axis `result`, whose lines share their panels. Configurations
+    are overlaid if they have the same label, or if each result has only one. Trials on real servers
+    are drawn as markers beside the lines of simulated results.
+
+    If `x` is a metric, such as `stale_read_fraction_during`, the figure plots one metric against
+    another. Each configuration is then a line with a point for each partition duration, and each
+    cluster size gets a panel. `metrics` is then the availability by default, and more than six
+    configurations are spread over several panels. The values of a swept setting are further lines if
+    they fit into one panel or if `overlay` is true, and otherwise get a panel each.
+
+    Args:
+        results: A results directory, a `Results` object, or what `run_sweep` returns. To compare
+            results, pass a list of them, or a mapping from their names in the legend to them.
+        path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
+            `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
+        metrics: The result columns to plot. By default, each configuration gets a row with the
+            availability of each side of the partition, stale reads and lost writes, and the time
+            to converge if the replicas of some trial did not converge. The sweep's `measures`
+            follow. A metric for which no trial has a value is left out with a note, unless no other
+            remains.
+        labels: The configurations to plot. By default, all configurations are plotted.
+        title: The title of the figure.
+        dark: Whether a picture is drawn for a dark background. A page follows the browser.
+        real: The results of the same sweep with `--engine real`, whose trials become markers.
+        width: The width of a picture in points, such as 252 for a column of a paper. The picture
+            then has no caption and no default title, because the paper has its own.
+        font: The font family of a picture.
+        overlay: Whether the configurations share their panels instead of having a row each. By
+            default they do if `metrics` is given and there are at most six configurations.
+        x: The horizontal axis: `duration`, `nodes`, a name in `Grid.over` or a metric.
+        by: The axis whose values become the lines, or `configuration`.
+        where: The points to plot, as a value or a list of values for some axes. An example is
+            `{"nodes": 5, "duration": ["10s", "20s"]}`.
+        statistic: What every point shows: the `mean` with its 95% confidence interval, or the
+            `median` with the range.
+        height: The height of a picture in points. The panels adapt, and the text keeps its size.
+
+    Returns:
+        The path of the figure. Without `path`, a `CurvesFigure` that a notebook shows, and that has
+        the attributes `title` and `names` and the methods `save`, `show` and `to_plotly`.
+
+    Raises:
+        InputError: There are no results, an argument is invalid, or the file cannot be written.
+
+    >>> plot_curves("results/mine", "curves.svg", metrics=["latency_p99"], width=252).name
+    'curves.svg'
+    """
+    require_picture_options((), width)
+    _require_height(height)
+    if path is not None:
+        require_figure_format(Path(path), width, font, height)
+    metrics = as_list(metrics)
+    labels = as_list(labels)
+    if isinstance(results, Iterator):
+        results = list(results)
+    curves = load_curves(
+        results,
+        metrics,
+        labels,
+        "" if real is None else REAL_TITLE,
+        overlay,
+        x,
+        by,
+        where,
+        statistic,
+    )
+    if real is not None:
+        curves = _with_real_trials(curves, real)
+    names = curves.configuration_names
+    title = title or ("" if width else curves.title)
+    figure = CurvesFigure(
+        curves, title, curves.caption, not width, names, width, font, dark, height
+    )
+    directory = _directory_of(results)
+    real_directory = _directory_of(real)
+    if directory and (real is None or real_directory):
+        arguments = PlotArguments(
+            metrics=metrics,
+            labels=labels,
+            overlay=overlay,
+            x=x or "",
+            by=by or "",
+            where=dict(where or {}),
+            statistic=statistic,
+            dark=bool(dark),
+            real=_relative_path(real_directory, directory) if real_directory else None,
+        )
+        figure._origin = directory.resolve(), arguments
+    return figure if path is None else figure.save(path)
+
+
+class StoredPlot(NamedTuple):
+    """The figure of a directory's `plot.html`, computed again from the directory's trials."""
+
+    curves: Curves
+    arguments: PlotArguments
+
+    def draw(self, width_pt: float) -> str:
+        """Return the figure as SVG.
+
+        If `width_pt` is not 0, the figure is drawn that many points wide for a paper. As in
+        `plot_curves`, it then has no caption and no default title.
+        """
+        colours = DARK if self.arguments.dark else LIGHT
+        if not width_pt:
+            return draw_curves_svg(self.curves, colours=colours)
+        curves = self.curves._replace(title=self.arguments.title or "", caption="")
+        return draw_curves_for_paper(curves, round(width_pt * POINT), colours)
+
+
+def load_stored_plot(directory: Path) -> StoredPlot | None:
+    """Return the figure that `plot_curves` saved as `plot.html`, or None if there is none.
+
+    Raises InputError if its arguments are damaged or no longer suit the results.
+    """
+    arguments = load_plot_arguments(directory)
+    if arguments is None:
+        return None
+    figure = plot_curves(
+        directory,
+        metrics=arguments.metrics,
+        labels=arguments.labels,
+        overlay=arguments.overlay,
+        x=arguments.x,
+        by=arguments.by,
+        where=arguments.where,
+        statistic=arguments.statistic,
+        real=None if arguments.real is None else directory / arguments.real,
+    )
+    figure.title = figure.title if arguments.title is None else arguments.title
+    figure.names = arguments.names or figure.names
+    figure.caption = figure.caption.join(arguments.caption)
+    return StoredPlot(figure._changed(), arguments)
+
+
+def as_list(names: Iterable[str] | None) -> list[str]:
+    return [names] if isinstance(names, str) else [] if names is None else list(names)
+
+
+def _relative_path(path: Path, start: Path) -> str:
+    try:
+        return Path(os.path.relpath(path.resolve(), start.resolve())).as_posix()
+    except ValueError:  # On Windows, the two can lie on different drives.
+        return str(path.resolve())
+
+
+def _require_height(height: float) -> None:
+    if not (isinstance(height, int | float) and 0 <= height <= 5000):
+        raise invalid_value("height", height, "up to 5000 points (72 points are an inch)")
+
+
+def require_figure_format(path: Path, width: float, font: str, height: float) -> str:
+    """Return the file format that the extension of `path` selects, such as `svg`.
+
+    Raises InputError if the figure cannot be written to that path, or if a width, a font or a
+    height is given for an HTML file.
+    """
+    kind = resolve_file_format(path, "path", drawn_here=True)
+    require_writable(path=path)
+    refuse_file_of_results("path", path, path.parent / f"{path.stem}.csv")
+    if kind == "html" and (width or font or height):
+        raise invalid_value(
+            "path", str(path), "a .svg, .pdf or .png file for `height`, `width` and `font`"
+        )
+    return kind
+
+
+def _with_real_trials(curves: Curves, real: ResultsSource) -> Curves:
+    if isinstance(curves, MetricPaths):
+        raise invalid_value("real", str(real)[:80], "results only if x is an axis of the sweep")
+    if RESULT in curves.panels[0][0].axis.rows[0]:
+        raise invalid_value(
+            "real", str(real)[:80], "nothing for several results, so add it to them"
+        )
+    rows, manifest = _read(real)
+    curves = add_real_trials(curves, normalize_rows(rows))
+    panels = (panel for row in curves.panels for panel in row)
+    if not any(points for panel in panels for points in panel.real_points.values()):
+        accepts = "trials with a label, size and duration that the simulated result plots"
+        raise invalid_value("real", str(real)[:80], accepts)
+    return note_corrections(curves, [(rows, manifest)])
+
+
+def load_curves(
+    results: PlotSource,
+    metrics: Sequence[str] = (),
+    labels: Sequence[str] = (),
+    title: str = "",
+    overlay: bool | None = None,
+    x: str = "",
+    by: str = "",
+    where: Mapping[str, object] = {},
+    statistic: str = "mean",
+) -> Curves:
+    """Read the results and compute their curves. The arguments are those of `plot_curves`."""
+    if statistic not in STATISTICS:
+        raise invalid_value("statistic", statistic, " or ".join(STATISTICS))
+    several = []
+    if sources := _list_results(results):
+        several = _read_several(sources, labels)
+        rows = combine_results(several)
+        manifest = NO_MANIFEST
+        labels = ()
+    else:
+        rows, manifest = _read(results)
+        rows = rows_for_plotting(rows, manifest)
+        _require_labels(labels, rows)
+    if where:
+        rows = select_trials(
+            [row for row in rows if not labels or line_label(row) in labels], where
+        )
+    selected = [row for row in rows if not labels or line_label(row) in labels]
+    shown = [(it.rows, it.manifest) for it in several] or [(selected, manifest)]
+    chosen = with_all_clients([require_metric(name, rows) for name in metrics], selected)
+    horizontal = _find_horizontal_metric(x, rows)
+    if several and (horizontal or (by and by != "result")):
+        rows = separate_configurations(rows)
+    for metric in filter(None, (*chosen, horizontal)):
+        if statistic != "mean" and any(isinstance(row.get(metric.column), bool) for row in rows):
+            accepts = f"only mean for {metric.column}, which is true or false"
+            raise invalid_value("statistic", statistic, accepts)
+    if horizontal:
+        if by not in ("", CONFIGURATION):
+            raise invalid_value("by", by, f"only {CONFIGURATION} if x is a metric")
+        chosen = chosen or [AVAILABILITY]
+        paths = build_metric_paths(rows, manifest, horizontal, chosen, labels, overlay, statistic)
+        titled = paths._replace(title=title or paths.title)
+        return note_corrections(_note_omitted_metrics(titled, chosen), shown)
+    curves = build_curves(rows, manifest, chosen, title, labels, overlay, x, by, statistic)
+    if not curves.panels:
+        columns = ", ".join(metrics) or AVAILABILITY.column
+        raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
+    plotted = [panel.metric for panel in curves.panels[0]] if chosen else []
+    curves = curves._replace(title=title or title_for(plotted))
+    return note_corrections(_note_omitted_metrics(curves, chosen), shown)
+
+
+def _require_labels(labels: Sequence[str], rows: Iterable[Row]) -> None:
+    known_labels = list(dict.fromkeys(map(line_label, rows)))
+    for label in labels:
+        if label not in known_labels:
+            raise invalid_value("labels", label, "one of " + "; ".join(known_labels))
+
+
+def _list_results(results: Any) -> list[tuple[str, ResultsSource]]:
+    """Return a (name, result) pair for each result, or [] if `results` is just a single result.
+
+    The names are the keys if `results` is a mapping, and "" if it is a list.
+    """
+    if isinstance(results, Mapping):
+        names = [str(name).strip() for name in results]
+        if not all(names) or len(set(names)) < len(names):
+            raise invalid_value("results", list(results), "a different name for each result")
+        return list(zip(names, results.values()))
+    if not isinstance(results, list | tuple) or is_from_run_sweep(results):
+        return []
+    return [] if any(isinstance(it, dict) for it in results) else [("", it) for it in results]
+
+
+def _read_several(
+    sources: Sequence[tuple[str, ResultsSource]], labels: Sequence[str]
+) -> list[PlottedResult]:
+    """Read the result of each (name, source) pair, and return the results ready for plotting.
+
+    If `labels` is not empty, only the trials of those configurations are kept. Raises InputError if
+    a label is unknown, or if a result has none of the labels.
+    """
+    results = []
+    for name, source in sources:
+        rows, manifest = _read(source)
+        rows = rows_for_plotting(rows, manifest)
+        results.append(PlottedResult(rows, manifest, _directory_of(source), name))
+    _require_labels(labels, (row for result in results for row in result.rows))
+    selected = [
+        result._replace(rows=[it for it in result.rows if not labels or line_label(it) in labels])
+        for result in results
+    ]
+    if not all(result.rows for result in selected):
+        raise invalid_value("labels", list(labels), "at least one label of each result")
+    return selected
+
+
+def _note_omitted_metrics(curves: Curves, chosen: Sequence[Metric]) -> Curves:
+    """Return the figure with a caption that names the `chosen` metrics for which it has no values.
+
+    The same sentence is printed as a note.
+    """
+    plotted = {panel.metric.column for panel in curves.panels[0]}
+    omitted = [f'"{metric.title}"' for metric in chosen if metric.column not in plotted]
+    if not omitted:
+        return curves
+    note = f"figure omits {join_names(omitted)}, for which no plotted trial has a value"
+    warn_input(f"the {note}")
+    return curves._replace(
+        caption=f"{curves.caption} The {note}.",
+        caption_of_lines=f"{curves.caption_of_lines} The {note}.",
+    )
+
+
+def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
+    """Return the metric that `x` names, or None if `x` is empty or names an axis of the sweep."""
+    if not x:
+        return None
+    axes = [dimension.name for dimension in find_dimensions(rows)]
+    typed = dimension_name(x)
+    if typed in axes:
+        return None
+    try:
+        return require_metric(str(x), rows)
+    except InputError:
+        also = "a metric for which some trial has a number"
+        raise unknown_name(
+            "x", str(x), axes, "an axis of the sweep", also=also, typed=typed
+        ) from None
+
+
+def is_from_run_sweep(results: object) -> bool:
+    """Return whether `results` is the (digest, rows) tuple that `run_sweep` returns."""
+    match results:
+        case tuple([str(), LazyRows()]):
+            return True
+    return False
+
+
+def _directory_of(results: Any) -> Path | None:
+    """Return the directory of the results, or None for rows without a directory."""
+    if isinstance(results, Results):
+        return results.path
+    if is_from_run_sweep(results) or isinstance(results, str | Path | LazyRows):
+        return results_directory(results, "results")
+    return None
+
+
+def _read(results: PlotSource) -> tuple[list[Row], Manifest]:
+    """Return the rows and their manifest, which is empty for rows without a directory."""
+    if directory := _directory_of(results):
+        results = results if isinstance(results, Results) else Results(directory)
+    manifest: Manifest = results.manifest() if isinstance(results, Results) else NO_MANIFEST
+    unchecked: Any = results.ordered() if isinstance(results, Results) else results
+    rows = list(unchecked) if isinstance(unchecked, Iterable) else []
+    if not rows or not all(isinstance(row, dict) for row in rows):
+        source = str(results.path) if isinstance(results, Results) else type(results).__name__
+        raise invalid_value("results", source, "a directory or rows with at least one trial")
+    return rows, manifest

@@ -1,0 +1,417 @@
+"""Provide `capray.plot_over_time`, which plots availability and stale reads during a partition.
+
+Its input is either the stored results of a sweep or the records of single trials. Requests are
+counted in consecutive time intervals, whose length is the argument `window`.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, TypedDict, Unpack, overload
+
+import plotly.graph_objects as go
+
+from capray.common.atomic_write import clear_links, write_file
+from capray.common.bare_durations import require_unit
+from capray.common.plain_data import Row
+from capray.common.theme import DARK, LIGHT, join_names
+from capray.errors import InputError, duration_us, invalid_value, show_us
+from capray.plotting.curves.axes import line_label, select_trials
+from capray.plotting.curves.curves_svg import LEAST_WIDTH, WIDE
+from capray.plotting.curves.several_results import rows_for_plotting
+from capray.plotting.drawing.restylable import build_restylable_figure
+from capray.plotting.over_time import records_plotly as of_records
+from capray.plotting.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.plotting.over_time.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_time_curves,
+    has_counts,
+    read_counts,
+    select_longest_partitions,
+    time_curves_as_csv,
+)
+from capray.plotting.over_time.time_plotly import plot_time_curves
+from capray.plotting.over_time.time_svg import draw_time_svg
+from capray.record.record import Record
+from capray.record.stored_records import is_real, load_record
+from capray.reports.curves_file import as_list, is_from_run_sweep, require_figure_format
+from capray.reports.export.files import (
+    PictureFormat,
+    apply_picture_format,
+    require_picture_options,
+    write_pictures,
+)
+from capray.reports.export.result_files import write_numbers_beside
+from capray.reports.export.svg_conversion import POINT
+from capray.reports.pages.html import figure_page_text
+from capray.reports.pages.report_sections.over_time_section import (
+    time_plot_as_html,
+    with_size_menu,
+)
+from capray.reports.pages.sweep_page import load_report_rows
+from capray.summaries.points.plot_series import names_by_label
+from capray.sweep.results import LazyRows, Results, require_coordinate_columns
+from capray.sweep.running.trial_replay import replay, scenario_of_row
+from capray.sweep.running.window_counts import add_window_counts
+from capray.sweep.storage.rows import results_directory
+
+NamedRecords = Mapping[str, Record | Iterable[Record]]
+StoredResults = str | Path | Results | LazyRows
+TimeSource = StoredResults | Sequence[StoredResults]
+
+
+@dataclass
+class TimeFigure:
+    """A figure of results from `plot_over_time`. Assign to an attribute to change it.
+
+    Attributes:
+        title: The title above the figure. An empty title takes no room.
+        caption: The conditions of the trials at the first cluster size.
+        shows_caption: Whether the caption is drawn below the figure.
+        width: The width in points, or 0 for the width of a screen.
+        font: The font family, or "" for the system's font.
+        dark: Whether the figure is drawn for a dark background.
+    """
+
+    _sizes: Sequence[TimeCurves] = field(repr=False)
+    title: str
+    caption: str = field(repr=False)
+    shows_caption: bool
+    width: float
+    font: str
+    dark: bool
+    _unreplayed_sizes: Sequence[int] = field(default=(), repr=False)
+
+    def save(self, path: str | Path) -> Path:
+        """Write the figure, and write its numbers beside it into a file that ends in `.csv`.
+
+        A CSV file of your own is kept, in a results directory under a new name, and a note says so.
+
+        An `.html` file shows the figure of `to_plotly`, with a menu of the cluster sizes.
+
+        Args:
+            path: A file that ends in `.svg`, `.html`, `.pdf` or `.png`.
+
+        Returns:
+            The path of the figure.
+
+        Raises:
+            InputError: An attribute is invalid, or the file cannot be written.
+        """
+        path = Path(path)
+        is_page = require_figure_format(path, self.width, self.font, 0) == "html"
+        if is_page:
+            is_in_results = path.with_name("manifest.json").exists()  # It may be someone else's.
+            target = clear_links(path.parent, path.name) if is_in_results else path
+            write_file("path", target, self._render_page())
+        elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
+            raise InputError(f"path: {problem}")
+        numbers = time_curves_as_csv(self._sizes if is_page else self._sizes[:1])
+        write_numbers_beside(path, numbers)
+        return path
+
+    def to_plotly(self) -> go.Figure:
+        """Convert the figure to a Plotly figure, of which every part can be changed.
+
+        Returns:
+            The figure of the first cluster size, without its caption. It has the layout of the
+            drawing and needs a width of 800 pixels or more. All panels zoom together in time.
+        """
+        figure = build_restylable_figure(plot_time_curves(self._sizes[0], self.title))
+        return figure.update_layout(font_family=self.font) if self.font else figure
+
+    def to_svg(self, width_px: float = WIDE, colours: Mapping[str, str] = LIGHT) -> str:
+        """Return the figure as SVG for a width in pixels, in the colours of `capray.common.theme`."""
+        caption = self.caption if self.shows_caption else ""
+        return draw_time_svg(self._sizes[0], width_px, colours, self.title, caption)
+
+    def _repr_svg_(self) -> str:
+        return apply_picture_format(self._draw(), PictureFormat(self.width, self.font))
+
+    def _draw(self) -> str:
+        require_picture_options((), self.width)
+        width_px = max(LEAST_WIDTH, round(self.width * POINT)) if self.width else WIDE
+        return self.to_svg(width_px, DARK if self.dark else LIGHT)
+
+    def _render_page(self) -> str:
+        captions = [self.caption, *(describe_time_curves(it).text for it in self._sizes[1:])]
+        figures = {
+            curves.nodes: time_plot_as_html(curves, caption if self.shows_caption else "")
+            for curves, caption in zip(self._sizes, captions)
+        }
+        body = with_size_menu(figures)
+        if self._unreplayed_sizes:
+            sizes = join_names([f"{nodes:d}" for nodes in self._unreplayed_sizes])
+            body += (
+                f"<p class=hint>This page omits the trials on {sizes} nodes, which would have to be "
+                "replayed. To see them, pass their size to <code>plot_over_time</code>, as in "
+                f'<code>where={{"nodes": {self._unreplayed_sizes[0]:d}}}</code>.</p>'
+            )
+        return figure_page_text(self.title, body)
+
+
+class _Options(TypedDict, total=False):
+    title: str
+    window: str | int
+    labels: Sequence[str]
+    where: Mapping[str, object]
+    dark: bool
+    width: float
+    font: str
+
+
+@overload
+def plot_over_time(records: TimeSource, path: str | Path, **options: Unpack[_Options]) -> Path: ...
+@overload
+def plot_over_time(records: TimeSource, **options: Unpack[_Options]) -> TimeFigure: ...
+@overload
+def plot_over_time(records: NamedRecords, window: str | int, /, title: str = ...) -> go.Figure: ...
+@overload
+def plot_over_time(
+    records: NamedRecords, *, window: str | int = ..., title: str = ...
+) -> go.Figure: ...
+def plot_over_time(
+    records: TimeSource | NamedRecords,
+    path: Any = None,
+    title: str | None = None,
+    *,
+    window: str | int | None = None,
+    labels: Sequence[str] = (),
+    where: Mapping[str, object] = {},
+    dark: bool = False,
+    width: float = 0,
+    font: str = "",
+) -> Path | TimeFigure | go.Figure:
+    """Plot the availability of each side of a partition and the stale reads over time.
+
+    Requests are counted in consecutive time intervals of the length `window`. A request counts in
+    the interval in which it was scheduled. An interval without requests is a gap in the line.
+
+    For results, each configuration gets a column, with separate lines for reads and writes. The
+    figure adds up the requests of all seeds at one point of the sweep. By default, that point is
+    the longest partition on the fewest nodes, and an HTML page has a menu of the cluster sizes. An
+    interval is split where the partition starts or heals, and is left out if only some seeds
+    reached it.
+
+    The plotted trials are replayed if their stored counts do not fit `window`. They are also
+    replayed if they have no counts, as in results from before version 0.11.0.
+
+    For records, the configurations are overlaid in a Plotly figure, and only `window` and `title`
+    apply.
+
+    Args:
+        records: A results directory, a `Results` object or what `run_sweep` returns. With a list
+            such as `[simulated, real]`, the real trials of the same label, size and duration are
+            drawn as markers over the simulated lines. Records are passed as a dictionary, which has
+            a name for each line with the record of one trial or the records of several seeds.
+        path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
+            `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
+            For records, the second argument is `window` instead.
+        title: The title of the figure.
+        window: The length of the time intervals, such as `"5s"`. The default is 1 s for records,
+            and the stored length for results. If `window` is not a multiple of the stored length,
+            simulated trials are replayed, and the records of real trials are counted again.
+        labels: The configurations to plot, in this order. By default, all are plotted.
+        where: The point to plot, as in `plot_curves`. An example is
+            `{"nodes": 21, "duration": "20s"}`.
+        dark: Whether a picture is drawn for a dark background. A page follows the browser.
+        width: The width of a picture in points. The picture then has no caption and no default
+            title, because a paper has its own.
+        font: The font family of a picture.
+
+    Returns:
+        For results, the path of the figure. Without `path`, a `TimeFigure` that a notebook shows,
+        with the attributes `title` and `caption` and the methods `save` and `to_plotly`. For
+        records, a Plotly figure.
+
+    Raises:
+        InputError: There are no trials, an argument is invalid, a trial cannot be replayed,
+            or the file cannot be written.
+
+    Example:
+        >>> plot_over_time("results/mine", "over-time.svg").name
+        'over-time.svg'
+        >>> partition = {"shape": "majority", "at": "2s", "for": "2s"}
+        >>> scenario = {"policy": "abd", "nodes": 3, "faults": [partition], "duration": "6s"}
+        >>> figure = plot_over_time({"ABD": simulate(scenario)}, window="2s")
+        >>> figure.data[0].y[1]  # The minority's availability from 2 s to 4 s.
+        0.0
+    """
+    if isinstance(records, Mapping):
+        if any(isinstance(it, StoredResults) for it in records.values()):
+            accepts = (
+                "records in a dictionary, and results only in a list such as [simulated, real]"
+            )
+            raise invalid_value("records", list(records), accepts)
+        if window is None:
+            window, path = path, None
+        _refuse_for_records(
+            path=path, labels=labels, where=where, dark=dark, width=width, font=font
+        )
+        title = of_records.TITLE if title is None else title
+        return of_records.plot_over_time(records, "1s" if window is None else window, title)
+    drawn, real = _open_results(records)
+    require_picture_options((), width)
+    if path is not None:
+        require_figure_format(Path(path), width, font, 0)
+    sizes, unreplayed = _build_sizes(drawn, real, as_list(labels), where, _require_window(window))
+    if title is None:
+        title = "" if width else TIME_TITLE
+    caption = describe_time_curves(sizes[0]).text
+    figure = TimeFigure(sizes, title, caption, not width, width, font, dark, unreplayed)
+    return figure if path is None else figure.save(path)
+
+
+def _refuse_for_records(**options: object) -> None:
+    for name, value in options.items():
+        if value:
+            raise invalid_value(name, value, "a value only for results, and not for records")
+
+
+def _require_window(window: str | int | None) -> int:
+    """Validate the argument `window`, and return it in microseconds.
+
+    None gives 0, which stands for the interval length with which the counts were stored.
+    """
+    if window is None:
+        return 0
+    if not (window_us := duration_us(window, "window")):
+        raise invalid_value("window", window, "a duration above 0")
+    if isinstance(window, int):
+        require_unit("window", window)
+    return window_us
+
+
+class _PlottedTrials:
+    """The normalized rows of one results directory."""
+
+    def __init__(self, directory: Path) -> None:
+        results = Results(directory)
+        self.directory = directory
+        self.manifest = results.manifest()
+        rows = load_report_rows(results.ordered())
+        if not rows or self.manifest["kind"] not in ("sweep", "run"):
+            accepts = "the results of a sweep or of `capray run` with at least one trial"
+            raise invalid_value("records", str(directory), accepts)
+        self.rows = rows_for_plotting(require_coordinate_columns(rows, directory), self.manifest)
+
+    def with_counts(self, row: Row, window_us: int) -> Row:
+        """Return the row with request counts that can be summed into intervals of `window_us`.
+
+        If the stored counts are missing or do not fit, the requests are counted again. This replays
+        a simulated trial, and loads the stored record of a real trial.
+        """
+        if has_counts([row], window_us):
+            return row
+        stored = read_counts(row) if has_counts([row]) else None
+        if window_us:
+            length_us = stored.until_us - stored.since_us if stored else 0
+            length_us = length_us or scenario_of_row(self.manifest, row).duration_us
+            of_records.require_few_windows(show_us(window_us), window_us, length_us)
+        try:
+            if is_real(self.manifest):
+                record = load_record(self.directory, row["record"])
+            else:
+                record = replay(self.manifest, row)
+        except InputError as error:
+            if stored is None:
+                raise
+            accepts = f"a multiple of {show_us(stored.window_us)}, because the trials cannot be"
+            accepts += f" counted again ({error})"
+            raise invalid_value("window", show_us(window_us), accepts) from None
+        return add_window_counts(row, scenario_of_row(self.manifest, row), record, window_us)
+
+
+def _open_results(given: Any) -> tuple[_PlottedTrials, list[_PlottedTrials]]:
+    """Open the results in `given`, and return the one to draw as lines and a list of the others.
+
+    The others are drawn as markers. Raises InputError unless `given` is a single result, or one
+    simulated result together with results from real servers.
+    """
+    is_several = isinstance(given, list | tuple) and given and not is_from_run_sweep(given)
+    try:
+        directories = [
+            results_directory(it, "records") for it in (given if is_several else [given])
+        ]
+    except InputError:
+        accepts = 'results, or a dictionary with names and their records, such as {"mine": record}'
+        raise invalid_value("records", type(given).__name__, accepts) from None
+    opened = map(_PlottedTrials, dict.fromkeys(directories))
+    first, *others = sorted(opened, key=lambda it: is_real(it.manifest))
+    if others and (is_real(first.manifest) or not is_real(others[0].manifest)):
+        accepts = "one result, or a list of one simulated result and results of real servers"
+        raise invalid_value("records", list(map(str, directories)), accepts)
+    return first, others
+
+
+def _select_labels(rows: Sequence[Row], labels: Sequence[str]) -> list[Row]:
+    """Return the trials of the configurations in `labels`, in that order.
+
+    An empty `labels` selects all trials. If a setting was swept, a configuration's plain label
+    selects all values of that setting, and a label that includes a value selects only that value.
+    Raises InputError for an unknown label.
+    """
+    selected: dict[int, Row] = {}
+    for label in labels:
+        own = {id(row): row for row in rows if label in (row["label"], line_label(row))}
+        if not own:
+            known = dict.fromkeys(map(line_label, rows))
+            raise invalid_value("labels", label, "one of " + "; ".join(known))
+        selected |= own
+    return list(selected.values() if labels else rows)
+
+
+def _place(row: Row) -> tuple[str, int, int]:
+    return row["label"], row["nodes"], row["duration_us"]
+
+
+def _select_points_with_real_trials(
+    rows: Sequence[Row], real: Sequence[_PlottedTrials]
+) -> list[Row]:
+    """Return the rows at the cluster sizes and durations that also ran on real servers."""
+    points = set()
+    for result in real:
+        places = set(map(_place, result.rows))
+        shared = {(row["nodes"], row["duration"]) for row in rows if _place(row) in places}
+        if not shared:
+            accepts = "real trials with a label, size and duration of the selected simulated trials"
+            raise invalid_value("records", str(result.directory), accepts)
+        points |= shared
+    return [row for row in rows if (row["nodes"], row["duration"]) in points]
+
+
+def _build_sizes(
+    drawn: _PlottedTrials,
+    real: Sequence[_PlottedTrials],
+    labels: Sequence[str],
+    where: Mapping[str, object],
+    window_us: int,
+) -> tuple[list[TimeCurves], list[int]]:
+    """Return a figure for each selected cluster size, and a list of the sizes that were skipped.
+
+    A size needs a replay if its stored counts are missing or cannot be summed into intervals of
+    `window_us`. Only the smallest size is replayed, and larger sizes that need a replay are
+    skipped.
+    """
+    rows = _select_labels(drawn.rows, labels)
+    every_name = names_by_label(rows)
+    rows = select_trials(rows, where or {})
+    expected = {*labels, *(row["label"] for row in rows)}
+    names = {label: name for label, name in every_name.items() if label in expected}
+    if real:
+        rows = _select_points_with_real_trials(rows, real)
+    sizes: list[TimeCurves] = []
+    unreplayed = []
+    for point in select_longest_partitions(rows):
+        if sizes and not has_counts(point, window_us) and not is_real(drawn.manifest):
+            unreplayed.append(point[0]["nodes"])
+            continue
+        places = set(map(_place, point))
+        beside = {it: [row for row in it.rows if _place(row) in places] for it in real}
+        markers = [it.with_counts(row, window_us) for it, own in beside.items() for row in own]
+        counted = [drawn.with_counts(row, window_us) for row in point]
+        curves = build_time_curves(counted, names, markers, window_us)
+        shown = [(point, drawn.manifest), *((own, it.manifest) for it, own in beside.items())]
+        sizes.append(note_outdated_counts(curves, shown, window_us))
+    return sizes, unreplayed

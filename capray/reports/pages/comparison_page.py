@@ -1,0 +1,198 @@
+"""Write the page of `capray compare`: both results overlaid, then the differences as tables."""
+
+import html
+from collections.abc import Mapping, Sequence
+from itertools import groupby
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from capray.common.display_table import DisplayTable, TableCell, TableRow
+from capray.common.theme import join_names
+from capray.measures.findings import unit_of
+from capray.measures.readings import NO_VALUE, Kind, mark_bound
+from capray.plotting.curves.panels import Curves
+from capray.plotting.curves.several_results import PlottedResult
+from capray.plotting.drawing.canvas import PAGE, render_responsive
+from capray.plotting.headline_figure.bars import draw_headline_bars
+from capray.reports.pages.curves_html import curves_as_html
+from capray.reports.pages.html import collapsible_section, write_page
+from capray.reports.pages.report_sections.trial_table import table_of_results
+from capray.reports.pages.sections import definitions_section
+from capray.summaries.comparison.compared_values import format_value
+from capray.summaries.comparison.sentences import NarratedComparison
+from capray.summaries.points.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
+from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
+
+MOST_DIFFERENCES = 500
+NUMBER = {"class": "n"}  # The attributes of a right-aligned cell.
+COLUMNS = (
+    *("label", "nodes", "duration", "measure", "first", "second", "difference", "low", "high"),
+    *("trials", "paired", "told_apart", "in_every_pair", "undecided", "worse", "verdict"),
+    "left_out",
+)
+ALL = """
+<p>The difference is the second result minus the first, and low and high are the ends of its
+95% confidence interval. The comparison is paired if both results used the same seeds, and otherwise
+it uses Welch's interval. A difference is significant if its whole interval lies beyond the
+threshold, which is 0 by default, and it survives the correction for the number of tests. A paired
+difference can also be significant over all points of its configuration.
+New anomalies need no test. A tolerated change does not fail a regression test. pp means percentage points.
+A number with + is a lower bound, and one with &lt;= is an upper bound. The difference of two such bounds can be unknown (n/a).{more}</p>"""
+MEANS = ("first", "second")
+DIFFERENCES = ("difference", "low", "high")
+HEADINGS = {
+    "in_every_pair": "large in every pair",
+    "told_apart": "significant",
+    "measure": "metric",
+    "left_out": "trials left out",
+}
+
+
+def write_comparisons(
+    path: Path,
+    results: Sequence[PlottedResult],
+    curves: Curves,
+    comparisons: Sequence[tuple[NarratedComparison, Sequence[Mapping[str, Any]]]],
+) -> None:
+    """Write a page that compares several results, with one figure of all of them.
+
+    Each entry of `comparisons` has the description and the compared values of the first result and
+    a later one, and becomes a section.
+    """
+    ticks = sorted({tick for row in curves.panels for tick in row[0].axis.ticks})
+    # The results are either the figure's lines or the values of its horizontal axis.
+    legend = [line.name for line in curves.series] or [tick.text for tick in ticks]
+    if len(legend) != len(results):
+        legend = [comparisons[0][0].names[0], *(it.names[1] for it, _ in comparisons)]
+    sections = [f"<section id=overlay>{curves_as_html(curves)}</section>" if curves.panels else ""]
+    for number, (narration, table) in enumerate(comparisons, 1):
+        suffix = f"-{number}" if number > 1 else ""
+        in_figure = legend[0], legend[number]
+        sections.append(comparison_section(narration, in_figure, f"answer{suffix}"))
+        sections.append(
+            collapsible_section(f"differences{suffix}", "All compared values", _all_values(table))
+        )
+    sections += [_list_trials(results, legend), definitions_section()]
+    title = join_names(legend)
+    heading = (
+        comparisons[0][0].headline
+        if len(results) == 2
+        else f"A comparison of {len(results)} results"
+    )
+    write_page(path, f"capray: {title}", html.escape(title), [], sections, heading)
+
+
+def _list_trials(results: Sequence[PlottedResult], names: Sequence[str]) -> str:
+    """Return the table of all trials, in which each label ends with the name of its result."""
+    named = (
+        ([{**row, OF_RESULT: name} for row in sort_rows(result.rows)], result.manifest, name)
+        for result, name in zip(results, names, strict=True)
+    )
+    return table_of_results(named, DEFAULT_DEADLINE_US)
+
+
+def comparison_section(narration: NarratedComparison, in_figure: Sequence[str], anchor: str) -> str:
+    """Return the HTML section with the table of changes, and a figure if there is only one point.
+
+    `in_figure` has the names by which the page's first figure calls the two results.
+    """
+    figure = ""
+    if narration.partition is not None:
+        partition = narration.partition._replace(forced=False)
+        figure = render_responsive(
+            lambda is_wide: draw_headline_bars(partition, is_wide, PAGE, clicks=False)
+        )
+    head = (*narration.axes, *narration.names, "Verdict", "Difference (uncorrected 95% CI)")
+    rows: list[TableRow] = []
+    for configuration, changes in groupby(narration.changes, lambda it: it.configuration):
+        whole_row = {"colspan": str(len(head)), "class": ""}
+        rows.append([TableCell(html=f"<b>{html.escape(configuration)}</b>", attributes=whole_row)])
+        for name, own in groupby(changes, lambda it: it.name):
+            rows.append([TableCell(name, attributes=whole_row)])
+            rows += [(*it.point, it.first, it.second, it.change, it.between) for it in own]
+    align = ">" * (len(narration.axes) + 2) + "<>"
+    table = DisplayTable(rows, [head], align).html() if rows else ""
+    first, second = (
+        html.escape(name if drawn in name else f"{name} ({drawn})")
+        for name, drawn in zip(narration.names, in_figure)
+    )
+    opening = html.escape(f"{narration.opening} {narration.scope}")
+    notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
+    heading = f"<h2>Changes from {first} to {second}</h2>"
+    return f"<section id={anchor}>{heading}<p>{opening}</p>{figure}{table}{notes}</section>"
+
+
+def _all_values(table: Sequence[Mapping[str, Any]]) -> str:
+    """Return the table of compared values, significant ones first, up to `MOST_DIFFERENCES`
+    rows.
+    """
+    lines = sorted(
+        table,
+        key=lambda line: (
+            not is_significant(line),
+            not line.get("in_every_pair"),
+            not line.get("undecided"),
+        ),
+    )
+    more = ""
+    if len(lines) > MOST_DIFFERENCES:
+        more = f" The table shows the first {MOST_DIFFERENCES} of {len(table):,} values."
+    return ALL.format(more=more) + _value_table(lines)
+
+
+def _value_table(lines: Sequence[Mapping[str, Any]]) -> str:
+    shown = (
+        {
+            **line,
+            "told_apart": is_significant(line) or line["told_apart"],
+            "verdict": line.get("verdict", "").replace("_", " "),
+            "left_out": describe_left_out_trials(line),
+        }
+        for line in lines[:MOST_DIFFERENCES]
+    )
+    rows = [[_cell(line, name) for name in COLUMNS] for line in shown]
+    return DisplayTable(rows, [[HEADINGS.get(name, name) for name in COLUMNS]]).html()
+
+
+def _kind_of(line: Mapping[str, Any], name: str) -> Kind:
+    """Return whether a number in a comparison is exact, a bound or unknown.
+
+    `line` compares one metric between two results, and `name` is the number's key in it, such as
+    `difference`. The ends of the confidence interval (`low` and `high`) are as exact as the
+    difference.
+    """
+    number = "difference" if name in ("low", "high") else name
+    return Kind(line.get(f"{number}_reading", Kind.EXACT.value))
+
+
+def _cell(line: Mapping[str, Any], name: str) -> TableCell:
+    """Return the cell for the entry `name` of a comparison, with a number in its metric's unit."""
+    value = line.get(name)
+    kind = _kind_of(line, name)
+    if value is None or isinstance(value, bool):
+        text = {None: "\N{EN DASH}", True: "yes", False: "no"}[value]
+    elif kind is Kind.UNKNOWN:
+        text = NO_VALUE
+    elif name in MEANS and unit_of(line["measure"]) != "count":
+        text = mark_bound(format_value(value, line["measure"]), kind)
+    elif name in (*MEANS, *DIFFERENCES):
+        text = mark_bound(_format_amount(value, line["measure"]), kind)
+    else:
+        text = str(value)
+    return TableCell(text, attributes={"class": "w"} if isinstance(value, str) else NUMBER)
+
+
+def _format_amount(value: float, metric: str) -> str:
+    """Format a count or a difference with its unit, and never with an exponent.
+
+    >>> _format_amount(-10_668_000, "write_outage_us"), _format_amount(2e-7, "availability")
+    ('-10.7 s', '0.00002 pp')
+    """
+    time = (1e-3, " ms") if 0 < abs(value) < 1e5 else (1e-6, " s")
+    factor, unit = {"share": (100, " pp"), "us": time}.get(unit_of(metric), (1, ""))
+    number = float(factor * value)
+    if abs(number) >= 100:
+        return f"{number:,.0f}{unit}"
+    return np.format_float_positional(number, 3, fractional=False, trim="-") + unit

@@ -1,0 +1,121 @@
+"""Embed a plotly figure in a page, and adapt the figure's layout for phones.
+
+plotly does not wrap long titles. The title and the subtitle are therefore removed from the figure
+and written as HTML, which wraps to any window width.
+"""
+
+import html
+import re
+from collections.abc import Mapping, Sequence
+from textwrap import wrap
+from typing import Any
+
+from capray.plotting.drawing.canvas import wrap_evenly
+from capray.plotting.drawing.style import legend_room
+from capray.reports.pages.html import embed_plot, figure_to_dict, height_of, page_text
+
+TITLE, LINE = 52, 44  # the heights of a two-line title and a one-line legend, in pixels
+WHOLE = 900  # A figure taller than this many pixels does not fit into a window.
+PHONE = 360
+
+
+def figure_to_standalone_html(figure: Any, narrow: Any = None) -> str:
+    """Return an offline HTML page that shows `figure`, or the figure `narrow` on a phone."""
+    title, drawn = figure_as_html("alone", figure, narrow)
+    return page_text(title or "A figure", "", (), [drawn])
+
+
+def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, str]:
+    """Return a plotly figure's title, and HTML for the figure with its subtitle as a caption.
+
+    `narrow` replaces the figure on a phone.
+    """
+    made, title, subtitle = split_off_title(figure)
+    other = adapt_for_phone(made) if narrow is None else split_off_title(narrow, PHONE)[0]
+    drawn = embed_plot(name, made, other, made["layout"].get("width", 0))
+    return title, f"{drawn}<p class=caption>{html.escape(subtitle)}</p>"
+
+
+def adapt_for_phone(made: Mapping[str, Any], name_length: int = 40) -> dict[str, Any] | None:
+    """Return the parts of a plotly figure that change on a phone, or None if it cannot be adapted.
+
+    Long texts are wrapped, and the legend becomes a vertical list below the plot. A figure with
+    several panels or a fixed width is not adapted, and scrolls instead. A line of the legend has at
+    most `name_length` characters.
+    """
+    layout = made["layout"]
+    if "xaxis2" in layout or layout.get("width"):
+        return None
+    data = [
+        {**trace, "name": _in_lines(trace["name"], name_length)} if trace.get("name") else trace
+        for trace in made["data"]
+    ]
+    x, y, margin = layout.get("xaxis", {}), layout.get("yaxis", {}), layout["margin"]
+    below = wrap_evenly((x.get("title") or {}).get("text") or " ", 24)
+    entries = _legend_lines(data) if layout.get("showlegend") is not False else 0
+    room = 60 + 20 * entries + 17 * (len(below or "-") - 1)
+    high, left = layout["height"] - margin["t"] - margin.get("b", 80), 50
+    top = margin["t"] if "updatemenus" in layout else min(margin["t"], 36)  # The legend has moved.
+    if y.get("scaleanchor"):  # a drawing without axes
+        high, left = min(high, 300), 8
+    # The name of a node's side moves below the node's name.
+    ticks = [str(text).replace(" <span", "<br><span") for text in y.get("ticktext") or ()]
+    place = {"x": 0, "xanchor": "left", "xref": "paper", "y": 0, "yanchor": "bottom"}
+    place["tracegroupgap"] = 0  # `room` has no space for gaps between the legend's groups.
+    changed = {
+        "xaxis": {**x, "title": {"text": "<br>".join(below)}},
+        "yaxis": {**y, "ticktext": [_in_lines(text, 20) for text in ticks]} if ticks else y,
+        "margin": {**margin, "l": left, "r": 8, "t": top, "b": room},
+        "legend": {**layout.get("legend", {}), **place, "yref": "container", "orientation": "v"},
+        "height": top + high + room,
+    }
+    drawn: dict[str, Any] = {"layout": {**layout, **changed}}
+    return drawn if data == made["data"] else {**drawn, "data": data}
+
+
+def _in_lines(text: str, most: int) -> str:
+    """Wrap a text to `most` characters with `<br>`, unless the text already has line breaks."""
+    return text if "<br>" in text else "<br>".join(wrap(text, most))
+
+
+def _legend_lines(data: Sequence[Mapping[str, Any]]) -> int:
+    """Count the lines of a vertical legend, leaving out hidden and empty traces."""
+    return sum(
+        1 + str(trace.get("name", "")).count("<br>")
+        for trace in data
+        if False not in (trace.get("showlegend"), trace.get("visible")) and len(trace.get("x", "-"))
+    )
+
+
+def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str, str]:
+    """Separate a plotly figure from its title, and return (figure, title, subtitle).
+
+    The returned figure is a copy. Its horizontal legend moves above the plot if the legend fits on
+    one line of `wide` pixels, or if the figure is taller than a browser window.
+    """
+    made = figure_to_dict(figure)
+    layout, high = dict(made["layout"]), height_of(made)
+    text = str(layout.pop("title", {}).get("text") or "")
+    title, _, subtitle = ("", "", text) if text.startswith("<span") else text.partition("<br>")
+    names = [
+        str(trace["name"])
+        for trace in made["data"]
+        if trace.get("name") and trace.get("showlegend") is not False
+    ]
+    room, legend = legend_room(names, wide), layout.get("legend", {})
+    below = legend.get("orientation") == "h" and layout.get("showlegend") is not False
+    above = below and (room <= LINE or high > WHOLE)
+    top = layout.get("margin", {}).get("t")
+    titled = TITLE + 16 * subtitle.count("<br>") if text else 0
+    saved = min(titled, top or 0) - (room if above else 0)
+    layout["margin"] = {**layout.get("margin", {}), "t": (80 if top is None else top) - saved}
+    layout["height"] = high - saved
+    if above:
+        layout["legend"] = {**legend, "y": 1, "yanchor": "top"}
+    return {**made, "layout": layout}, strip_markup(title), strip_markup(subtitle)
+
+
+def strip_markup(text: str) -> str:
+    """Convert a plotly title to one line of plain text."""
+    text = re.sub("(?<=[^.;:,])<br>", "; ", text)
+    return " ".join(html.unescape(re.sub("<[^>]+>", " ", text)).split())

@@ -1,0 +1,77 @@
+"""Render the table of a sweep's points and its notes for the report."""
+
+from collections.abc import Sequence
+from html import escape
+from itertools import groupby
+
+from capray.common.display_table import DisplayTable, TableCell, TableRow
+from capray.common.theme import make_units_nonbreaking
+from capray.summaries.sweep_summary.point_table import PointCell, PointColumn, PointTable
+from capray.summaries.sweep_summary.summary import SweepSummary
+from capray.sweep.notes.notebook_notes import render_replays
+
+
+def render_point_table(summary: SweepSummary, figure: str = "") -> str:
+    """Return the table of points as HTML, followed by findings, conditions and a replay command.
+
+    `figure` is the HTML of the figure that the caller shows above the table. Conditions that its
+    caption already states are left out.
+    """
+    drawn = _render_table(summary.table, [list(map(_heading, summary.table.columns))])
+    findings = "".join(f"<p>{escape(sentence)}</p>" for sentence in summary.findings)
+    unstated = [it for it in summary.conditions if escape(make_units_nonbreaking(it)) not in figure]
+    conditions = escape(" ".join([*unstated, summary.workload]))
+    notes = f"{findings}<p class=hint>{conditions}</p>{render_replays(summary.replays)}"
+    return f"<div id=points>{drawn}{notes}</div>"
+
+
+def render_opening(summary: SweepSummary) -> str:
+    """Return the HTML of a summary's opening lines and tables, without the report's heading."""
+    parts = []
+    blocks = (block for block in summary.opening if block != summary.heading)
+    for is_text, run in groupby(blocks, lambda block: isinstance(block, str)):
+        own = [escape(it.strip()) if isinstance(it, str) else _render_effects(it) for it in run]
+        parts.append(f"<p class=lead>{'<br>'.join(own)}</p>" if is_text else "".join(own))
+    return "".join(parts)
+
+
+def _render_effects(table: PointTable) -> str:
+    """Return the HTML table of the metrics that one `--grid` axis changed.
+
+    The table has a column for each value of the axis, and the axis's title spans these columns.
+    """
+    span = {"colspan": str(len(table.results))}
+    above: TableRow = [*[""] * len(table.axes), TableCell(table.results[0].above, attributes=span)]
+    below = [*map(_heading, table.axes), *(column.below for column in table.results)]
+    return _render_table(table, [above, below])
+
+
+def _render_table(table: PointTable, head: Sequence[TableRow]) -> str:
+    columns = table.columns
+    rows: list[TableRow] = []
+    for name, indexes in table.sections():
+        rows.append(
+            [TableCell(name, tag="th", attributes={"class": "", "colspan": str(len(columns))})]
+        )
+        rows += [
+            [_render_cell(column.cells[index], column.is_text) for column in columns]
+            for index in indexes
+        ]
+    align = "".join("<" if column.is_text else ">" for column in columns)
+    return DisplayTable(rows, head, align).html("points")
+
+
+def _heading(column: PointColumn) -> str:
+    """Return a column's two-line heading as one line. `Linear-` and `izable` become one word."""
+    return f"{column.above} {column.below}".replace("- ", "").strip()
+
+
+def _render_cell(cell: PointCell, may_wrap: bool) -> TableCell:
+    text = escape(f"{cell.text} {cell.scope}".strip())
+    return TableCell(
+        html=f"<strong>{text}</strong>" if cell.is_bad else text,
+        attributes={
+            "title": cell.spread and f"Range of the trials: {cell.spread}",
+            "style": "white-space:normal" if may_wrap else "",
+        },
+    )

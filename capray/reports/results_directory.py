@@ -1,0 +1,485 @@
+"""Render the HTML report and the figures of a results directory from the files in it.
+
+`capray report`, every command that writes results, and `capray.write_report` use this module. It
+chooses the kind of page for the directory, replays the trials that the page shows in detail, and
+stores a script's own figures.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import asdict
+
+from capray.common.addon_hooks import AddonHook
+from capray.common.atomic_write import clear_links, make_generated_folder, replace_generated_file
+from capray.common.plain_data import Row
+from capray.errors import InputError, invalid_value, warn_input
+from capray.explaining.trial.fault_caveats import (
+    describe_lasting_effects,
+    extract_fault_details,
+    fault_notes,
+)
+from capray.explaining.trial.placements import placement_notes
+from capray.plotting.curves.axes import arrange_trials
+from capray.plotting.single_trial.parallel_replays import replay_in_parallel
+from capray.policies.display_names import database_name
+from capray.record.record import Record
+from capray.record.stored_records import is_real, load_record
+from capray.reports.pages.custom_figures import load_custom_figures
+from capray.reports.pages.html import LESSON
+from capray.reports.pages.run_page import write_run
+from capray.reports.study_page import write_study_report
+from capray.scenario.scenario import Scenario
+from capray.summaries.points.default_point import default_size_and_duration
+from capray.summaries.points.plot_series import normalize_rows
+from capray.sweep.grid import variant_display_names
+from capray.sweep.results import LazyRows, Results, repair_tables, require_coordinate_columns
+from capray.sweep.run import message_trace_window
+from capray.sweep.running.trial_replay import replay, scenario_of_row
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.rows import results_directory
+from capray.sweep.study_framework.measured_vs_published import as_csv
+from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
+
+if TYPE_CHECKING:
+    from capray.plotting.curves.panels import Curves
+    from capray.reports.curves_file import StoredPlot
+    from capray.reports.export.files import PictureFormat
+
+ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
+WHY = "why.json"  # the findings of `capray why`, stored with a single trial
+PLOT = "plot"  # the name under which the figure of a script's plot.html is exported
+FEW = 16  # the most configurations for which a study's report shows individual trials
+# The file names of a sweep's exported figures, by each figure's key in the report.
+FIGURE_FILE_NAMES = {
+    "allowed": "availability-bound",
+    "answered": "availability-by-duration",
+    "lengths": "metrics-by-duration",
+    "signature": "availability-vs-staleness",
+    "sizes": "metrics-by-cluster-size",
+}
+
+
+def replay_featured_trials(
+    manifest: Manifest, rows: Collection[Row], known: dict[str, Record] | None = None
+) -> list[tuple[str, Record]]:
+    """Replay one trial of each configuration for the report, and return their titles and records.
+
+    The report shows these trials as timelines. Each is the trial with the lowest seed at the
+    report's default cluster size and partition duration. A configuration without such a trial uses
+    its longest partition, at the size closest to five nodes.
+
+    Messages are traced around the start of the first fault. `known` caches replayed records by
+    their hash, and is updated in place.
+    """
+    return [(title, record) for _, title, record in _chosen(manifest, rows, known)]
+
+
+def _chosen(
+    manifest: Manifest,
+    rows: Collection[Row],
+    known: dict[str, Record] | None,
+    directory: Path | None = None,
+) -> Iterator[tuple[Row, str, Record]]:
+    known = {} if known is None else known
+    opened = default_size_and_duration(manifest, rows)
+
+    def far(row: Row) -> tuple[Any, ...]:
+        us = row.get("duration_us") or 0
+        return *distance_from_featured(row["nodes"], row["duration"], us, opened), row["seed"]
+
+    chosen: dict[str, Row] = {}
+    for row in rows:
+        if row["label"] not in chosen or far(row) < far(chosen[row["label"]]):
+            chosen[row["label"]] = row
+    if not is_real(manifest):
+        known |= _replay_ahead(manifest, [r for r in chosen.values() if r["record"] not in known])
+    for label, row in sorted(chosen.items()):
+        try:
+            if directory is not None and is_real(manifest):
+                record = load_record(directory, row["record"])
+            else:
+                record = known.get(row["record"]) or _traced(manifest, row)
+        except InputError as error:  # the rows remain valid without this timeline
+            print(f"note: the report omits a timeline: {error}", file=sys.stderr)
+            continue
+        known[row["record"]] = record
+        yield dict(row), variant_display_names(manifest, row["nodes"]).get(label, label), record
+
+
+def distance_from_featured(
+    nodes: int, length: str, duration_us: int, opened: tuple[int, str]
+) -> tuple[bool, int, int]:
+    """Return a sort key for choosing the cluster size and partition duration that a report shows.
+
+    `nodes` is a candidate size. `length` is a candidate duration as text, and `duration_us` is the
+    same duration in microseconds.
+
+    The report's default pair of size and duration (`opened`) sorts first. Among the others, longer
+    partitions come first, and then sizes closer to five nodes.
+    """
+    is_default = (nodes, length) == opened
+    return not is_default, -duration_us, abs(nodes - 5)
+
+
+def _replay_ahead(manifest: Manifest, rows: list[Row]) -> dict[str, Record]:
+    """Simulate the trials of `rows` again in parallel, to fill the report's cache of records.
+
+    Returns each trial's record, keyed by the record's hash. A trial is missing from the result if
+    its replay raised an error or could not run in parallel. The caller must then replay that trial
+    itself.
+    """
+    replays = {}
+    for row in rows:
+        with suppress(InputError):  # The caller replays such a trial again and reports the error.
+            scenario_of_row(manifest, row)  # This imports the policy once, and not in every child.
+            replays[row["record"]] = partial(_traced, manifest, row)
+    return replay_in_parallel(replays)
+
+
+def _traced(manifest: Manifest, row: Row) -> Record:
+    """Replay a row's trial with messages traced around the start of the first fault."""
+    return replay(manifest, row, message_trace_window(scenario_of_row(manifest, row)))
+
+
+def draw_study(found: StudyResults, directory: Path) -> Path:
+    """Render the HTML report of a study, and return its path.
+
+    The report includes a timeline of each configuration if the study's page asks for trials and
+    there are at most `FEW` configurations.
+    """
+    from capray.reports.pages.report_sections.trial_section import trial_section
+
+    few = found.page.trials and len(found.manifest["spec"]["variants"]) <= FEW
+    trials = replay_featured_trials(found.manifest, found.rows) if few else []
+    return write_study_report(found, directory, trial_section(trials))
+
+
+def save_figures(
+    directory: ResultsLike,
+    *formats: str,
+    width: float = 0,
+    font: str = "",
+    x: str = "",
+    by: str = "",
+    metrics: Sequence[str] = (),
+) -> list[Path]:
+    """Write the figures of a results directory into its `figures/` folder.
+
+    The data of the standard figures, or the results that a study computed, are written beside the
+    figures as CSV. A sweep's figures are named after what they plot, such as
+    `availability-by-duration`. The figure `plot` is the one that `plot_curves` saved as `plot.html`
+    in the directory.
+
+    Args:
+        directory: A results directory, a `Results` object or what `run_sweep` returns.
+        formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
+            The line plots of the metrics and the bar chart of request outcomes can be written as
+            SVG without further packages. All other images need capray's optional extra `png`. A
+            note lists the SVG files that were skipped because the extra is missing.
+        width: The width of each figure in points, for example the width of a column in a paper.
+            If a figure is then too narrow for its labels or taller than 650 points, a note says
+            which width the figure needs.
+        font: The font family of the figures' text.
+        x: The horizontal axis of the figure `curves`, as in `plot_curves`.
+        by: The axis whose values become the lines of that figure, or `configuration`.
+        metrics: The metrics of that figure, as in `plot_curves`.
+
+    Returns:
+        The paths of the files that were written.
+
+    Raises:
+        InputError: A format or the width is invalid, or capray's optional extra `png` is needed but
+            is not installed.
+
+    Example:
+        >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
+        True
+    """
+    from capray.plotting.curves.panels import curves_as_csv
+    from capray.reports.export import files
+    from capray.reports.export.paper_fit import adapt_for_paper, describe_needed_widths
+
+    files.require_picture_options(formats, width)
+    results = Results(results_directory(directory, "directory"))
+    _require_roles(results, x, by)
+    curves = _load_chosen_curves(results, metrics, x, by)
+    drawn, numbers = _figures(results, width, x, by, curves)
+    plot = _find_script_plot(results, drawn)
+    if plot:
+        numbers[PLOT] = curves_as_csv(plot.curves)
+
+    def complete(figures: dict[str, Any], width_pt: float) -> dict[str, Any]:
+        adapted = {name: adapt_for_paper(figure, width_pt) for name, figure in figures.items()}
+        return adapted | ({PLOT: plot.draw(width_pt)} if plot else {})
+
+    def redraw(width_pt: float) -> dict[str, Any]:
+        return complete(_figures(results, width_pt, x, by, curves)[0], width_pt)
+
+    drawn = complete(drawn, width)
+    folder = results.path / "figures"
+    wanted = {
+        folder / f"{name}.{extension}": figure
+        for name, figure in drawn.items()
+        for extension in formats
+    }
+    if set(formats) == {"svg"} and not files.has_kaleido():
+        wanted = _drop_plotly_figures(wanted)
+    tables = {folder / f"{name}.csv": text for name, text in numbers.items()}
+    written = _write_exports(folder, wanted, tables, files.PictureFormat(width, font))
+    pictures = {name: drawn[name] for name in drawn if any(it.stem == name for it in wanted)}
+    for note in describe_needed_widths(pictures, width, redraw):
+        warn_input(note)
+    return sorted(written)
+
+
+def _write_exports(
+    folder: Path, figures: dict[Path, Any], tables: dict[Path, str], look: PictureFormat
+) -> list[Path]:
+    """Write the figures and CSV tables into `folder`, and return the paths that were written.
+
+    If some figures cannot be converted, the other files are written first, and then InputError is
+    raised.
+    """
+    from capray.reports.export.files import write_pictures
+
+    make_generated_folder(folder.parent, folder.name)
+    for path, text in tables.items():
+        replace_generated_file(path, text)
+    if problem := write_pictures(figures, look, replace_generated_file):
+        raise InputError(problem)
+    return [*figures, *tables]
+
+
+def _find_script_plot(results: Results, exported: Collection[str]) -> StoredPlot | None:
+    """Load the figure that `plot_curves` saved as `plot.html`, so that it can be exported.
+
+    Returns None if there is no such figure, if it cannot be loaded, or if its name `plot` is taken.
+    `exported` holds the names of the other exported figures. If the export must omit the figure, a
+    printed note gives the reason.
+    """
+    from capray.reports.curves_file import load_stored_plot
+    from capray.reports.pages.plot_page import PLOT_PAGE
+
+    omits = f"the export omits the figure of {PLOT_PAGE}"
+    try:
+        plot = load_stored_plot(results.path)
+    except InputError as error:
+        warn_input(f"{omits}: {error}")
+        return None
+    if PLOT in exported:
+        if plot:
+            warn_input(f"{omits}, because another figure has the name `{PLOT}`")
+        return None
+    manifest = results.manifest()
+    # The page of a study shows one of the figures of its report.
+    is_exported = exported and (manifest["spec"].get("study") or manifest["kind"] == "pbs")
+    if not plot and not is_exported and (results.path / PLOT_PAGE).exists():
+        warn_input(
+            f"{omits}, because no arguments of `plot_curves` are stored for it. A script can store "
+            f"any Plotly figure with `store_custom_figures(directory, {PLOT}=figure)`."
+        )
+    return plot
+
+
+def _drop_plotly_figures(wanted: dict[Path, Any]) -> dict[Path, Any]:
+    """Return the figures in `wanted` that are already SVG, and print a note that names the others.
+
+    The others are Plotly figures, whose export needs the extra `png`. Raises InputError if all
+    requested figures are of that kind.
+    """
+    from capray.reports.export.files import EXTRA
+
+    kept = {path: figure for path, figure in wanted.items() if isinstance(figure, str)}
+    if missing := ", ".join(path.name for path in wanted if path not in kept):
+        if not kept:
+            raise InputError(f"figures: writing {missing} needs {EXTRA}")
+        warn_input(f"these figures were not written, because they need {EXTRA}: {missing}")
+    return kept
+
+
+def _require_curves(manifest: Manifest, field: str, value: str) -> None:
+    if manifest["spec"].get("study") or manifest["kind"] not in ("sweep", "recorded"):
+        accepts = "a value only for the results of a sweep that is not a study"
+        raise invalid_value(field, value, accepts)
+
+
+def _load_chosen_curves(results: Results, metrics: Sequence[str], x: str, by: str) -> Curves | None:
+    """Return the curves of the metrics that a user chose, or None if the user chose none."""
+    if not metrics:
+        return None
+    from capray.reports.curves_file import load_curves
+
+    names = [metrics] if isinstance(metrics, str) else metrics
+    _require_curves(results.manifest(), "metrics", ",".join(names))
+    return load_curves(results, names, x=x, by=by)
+
+
+def _require_roles(results: Results, x: str, by: str) -> None:
+    """Raise InputError if the report's curves figure cannot be arranged as `x` and `by` ask.
+
+    `x` names the horizontal axis, and `by` names the axis whose values become the lines. Giving
+    either is an error if the report has no curves figure.
+    """
+    if not x and not by:
+        return
+    from capray.reports.pages.sweep_page import load_report_rows
+
+    manifest = results.manifest()
+    _require_curves(manifest, "x" if x else "by", x or by)
+    rows = normalize_rows(load_report_rows(results.ordered()))
+    if rows:
+        arrange_trials(rows, default_size_and_duration(manifest, rows), x, by)
+
+
+def _figures(
+    results: Results, width: float, x: str = "", by: str = "", curves: Curves | None = None
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the figures of a results directory and their CSV tables, as two dictionaries by name.
+
+    The standard figures of a sweep each have a table. A study has the single table `answers`.
+    Custom figures and the results of the PBS (probabilistically bounded staleness) study have no
+    table.
+    """
+    import plotly.graph_objects as go
+
+    from capray.reports.export.for_print import build_print_figures
+    from capray.reports.export.svg_conversion import POINT
+
+    manifest = results.manifest()
+    custom = {
+        name.removesuffix(".figure.json"): go.Figure(json.loads(text))
+        for name, text in load_custom_figures(results.path)
+    }
+    if manifest["spec"].get("study"):
+        study = read_study_results(results.path)
+        numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
+        return {**custom, **study.page.figures}, numbers
+    if manifest["kind"] == "pbs":
+        return {**custom, **AddonHook.PBS_FIGURES.load()(results)}, {}
+    rows = results.ordered().load(None)  # Unlike dictionaries, these rows remember their findings.
+    drawn, numbers = build_print_figures(rows, manifest, round(width * POINT), x, by, curves)
+    drawn, numbers = (
+        {FIGURE_FILE_NAMES.get(key, key): value for key, value in by_key.items()}
+        for by_key in (drawn, numbers)
+    )
+    return {**custom, **drawn}, numbers
+
+
+def keep_lesson(directory: Path) -> None:
+    """Write the lesson of `capray play` into `directory` if it is missing, because the report links
+    to the lesson.
+    """
+    if not (directory / LESSON).exists():
+        replace_generated_file(directory / LESSON, AddonHook.LESSON.load()())
+
+
+def _notes_on_trial(scenario: Scenario, record: Record) -> list[str]:
+    """Return the warnings that the report shows beside a single trial."""
+    return [
+        *fault_notes(scenario, record),
+        *placement_notes(scenario, record),
+        *describe_lasting_effects(scenario, record),
+    ]
+
+
+def write_report(
+    directory: ResultsLike,
+    known: dict[str, Record] | None = None,
+    ended: Callable[[], None] = lambda: None,
+    *,
+    x: str = "",
+    by: str = "",
+    metrics: Sequence[str] = (),
+) -> Path:
+    """Render the HTML report of a results directory, as `capray report` does.
+
+    Args:
+        directory: A results directory, a `Results` object or what `run_sweep` returns.
+        known: A cache of trial records, keyed by each record's hash. A cached trial does not have
+            to be simulated again to draw its timeline.
+        ended: A function that blocks until a running sweep has written its final manifest.json.
+            Passing the function lets the report be rendered while the sweep is still writing its
+            tables.
+        x: The horizontal axis of the curves, as in `plot_curves`.
+        by: The axis whose values become the lines, or `configuration`.
+        metrics: The metrics of the curves, as in `plot_curves`.
+
+    Returns:
+        The path of the report, which is `report.html` in the directory.
+
+    Raises:
+        InputError: The directory is not a valid results directory or has no finished trial.
+
+    Example:
+        >>> write_report("results/mine").name
+        'report.html'
+    """
+    from capray.reports.pages import sweep_page
+
+    directory = results_directory(directory, "directory")
+    results = Results(directory)
+    manifest = results.manifest()
+    rows = require_coordinate_columns(
+        sweep_page.load_report_rows(results.ordered(), results.manifest()), directory
+    )
+    if not len(rows):
+        accepts = "a results directory with at least one finished trial"
+        raise invalid_value("directory", str(directory), accepts)
+    _require_roles(results, x, by)
+    curves = _load_chosen_curves(results, metrics, x, by)
+    repair_tables(results)
+    if curves and not curves.varies:
+        warn_input("the report has no curves for these metrics, because the trials vary no axis")
+    if manifest["spec"].get("study"):
+        del rows  # A study reads the rows itself, as dictionaries.
+        return draw_study(read_study_results(directory), directory)
+    if manifest["kind"] == "pbs":
+        return Path(AddonHook.PBS_REPORT.load()(directory))
+    keep_lesson(directory)
+    has_trials = manifest["kind"] in ("run", "sweep")
+    shown = list(_chosen(manifest, rows, known, directory)) if has_trials else []
+    page = clear_links(directory, "report.html")
+    if manifest["kind"] == "run" and shown:
+        [(row, _, record)] = shown
+        return _write_trial_report(page, manifest, row, record)
+    trials = [(title, record) for _, title, record in shown]
+    scenarios = [scenario_of_row(manifest, row) for row, _, _ in shown]
+    fault_details = [
+        extract_fault_details(scenario, record)
+        for scenario, (_, _, record) in zip(scenarios, shown)
+    ]
+    notes = [_notes_on_trial(scenario, record) for scenario, (_, record) in zip(scenarios, trials)]
+    if manifest["kind"] == "recorded":
+        from capray.sweep.storage.import_runs import iter_first_record_per_label
+
+        trials = list(iter_first_record_per_label(manifest, directory))
+
+    def at_last() -> Manifest:
+        ended()
+        return results.manifest()
+
+    custom_figures = load_custom_figures(directory)
+    contents = rows, manifest, trials, page, custom_figures
+    sweep_page.write_report(*contents, (), at_last, fault_details, x, by, notes, curves)
+    return page
+
+
+def _write_trial_report(page: Path, manifest: Manifest, row: Row, record: Record) -> Path:
+    """Write the report of a directory that holds a single trial, and return its path."""
+    scenario = scenario_of_row(manifest, row)
+    name = database_name(row["policy"], asdict(scenario.policy_settings), record.nodes)
+    notes = _notes_on_trial(scenario, record)
+    fault_details = extract_fault_details(scenario, record)
+    has_why = (page.parent / WHY).exists()
+    why = AddonHook.WHY_SECTION.load()(page.parent / WHY, row, record) if has_why else ""
+    story = AddonHook.STORY_SECTION.load()(told) if (told := manifest.get("told")) else None
+    write_run(row, manifest, (name, record), page, notes, fault_details, story, why)
+    return page

@@ -1,0 +1,1 @@
+"""Estimates, tables and sentences about the results of a sweep."""

@@ -1,0 +1,1 @@
+"""The table and the sentences of `capray compare`."""

@@ -1,0 +1,196 @@
+"""Name the metrics of a comparison, and write a metric's two values at one point with a verdict."""
+
+from collections.abc import Mapping, Sequence
+
+from capray.common.plain_data import Row
+from capray.common.theme import format_duration, percent
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of, unit_of
+from capray.measures.readings import (
+    Kind,
+    Reading,
+    combine,
+    describe_never_ended,
+    read,
+    timed_metric_of,
+    times_an_event,
+    word,
+)
+from capray.summaries.comparison.change_size import is_decided
+from capray.summaries.points.applicability import read_loss
+from capray.summaries.points.metric_titles import declared_title, title_of
+from capray.summaries.sweep_summary.point_table import count_linearizable
+from capray.sweep.comparison.point_differences import (
+    SIDES,
+    Line,
+    has_unequal_lengths,
+    is_significant,
+)
+from capray.sweep.comparison.trial_lengths import FAILED_REQUESTS
+from capray.sweep.comparison.verdicts import is_tolerated
+
+METRIC_NAMES: Mapping[str, str] = {  # The metrics whose titles are long or ambiguous in one table.
+    "availability_during_minority": "Availability, minority",
+    "availability_during_majority": "Availability, majority",
+    "availability_during": "Availability, all clients",
+    "availability": "Availability, whole trial",
+    "availability_worst_node": "Availability, worst node",
+    "availability_worst_node_during": "Availability, worst node during the fault",
+    FAILED_REQUESTS: "Number of failed requests",
+    "provably_stale_read_fraction_during": "Provably stale reads during the fault",
+    "stale_read_fraction_during": "Stale reads",
+    "stale_read_fraction": "Stale reads, whole trial",
+    "provably_stale_read_fraction": "Provably stale reads",
+    "stale_reads_ordered": "Number of stale reads",
+    "stale_reads": "Number of provably stale reads",
+    "stale_reads_final": "Stale final reads",
+    "lost_writes": "Lost writes",
+    "lost_writes_during": "Lost writes during the partition",
+    "lost_writes_provable": "Provably lost writes",
+    "linearizable": "Linearizable trials",
+    "recovery_first_write_us": "First write after the heal",
+}
+# The qualifiers of a verdict, each with the sentence that explains it.
+EXPLANATIONS: Mapping[str, str] = {
+    "new": "No trial of the first result has this anomaly at that point.",
+    "all seeds": "The change is not significant, but it is large with every seed.",
+    "one seed": "The change comes from one seed, and other seeds may differ.",
+    "undecided": "The difference could be chance. Add seeds to both results.",
+    "untested": "The trials with a value are too few for a test.",
+    "not judged": "The trials differ in length, which alone can change this value.",
+    "large": "The values differ by 10 percentage points or a factor of 1.5, or more.",
+}
+
+
+def format_reading(mean: Reading, extra_decimals: int = 0) -> str:
+    """Return the text of a metric's mean over the compared trials of one result at one point."""
+    if mean.column == "linearizable":
+        return count_linearizable(mean)
+    if mean.never_ended:
+        return word(mean, format_duration)
+    return word(mean, lambda value: format_value(value, mean.column, extra_decimals))
+
+
+def name_metric(column: str, rows: Sequence[Row] = ()) -> str:
+    """Return the name of a metric in a comparison of the trials in `rows`.
+
+    >>> name_metric("write_outage_us"), name_metric("convergence_censored")
+    ('Write outage', 'Trials that never converged')
+    """
+    timed = timed_metric_of(column)
+    if timed != column and times_an_event(timed):
+        return f"Trials that {describe_never_ended(timed)}"
+    is_standard = column in METRIC_NAMES and not declared_title(column, rows)
+    return METRIC_NAMES[column] if is_standard else title_of(column, rows)
+
+
+def format_value(value: float, metric: str, extra_decimals: int = 0) -> str:
+    """Format a metric's value with its unit. Only an exact value becomes 0, 0% or 100%.
+
+    >>> format_value(10_660_000, "write_outage_us"), format_value(0.8951, "availability", 1)
+    ('10.7 s', '89.5%')
+    """
+    if unit_of(metric) == "share":
+        text = f"{value:.{extra_decimals}%}"
+        return (
+            text if 0 < round(value, 2 + extra_decimals) < 1 and extra_decimals else percent(value)
+        )
+    unit = ""
+    decimals = int(abs(value) < 10 and value != round(value))
+    if unit_of(metric) == "us":
+        unit, size = (" ms", 1e3) if 0 < abs(value) < 1e5 else (" s", 1e6)
+        value /= size
+        decimals = int(0 < abs(value) < 100)
+    if 0 < abs(value) < 0.1:
+        return f"{value:.{1 + extra_decimals}g}{unit}"
+    return f"{value:,.{decimals + extra_decimals}f}{unit}"
+
+
+def average_both(metric: str, trials: Sequence[Sequence[Row]], line: Line | None) -> list[Reading]:
+    """Return a metric's mean in each of the two results at one point.
+
+    `trials` has the trials of each result. `line` is the statistical test of the difference, or
+    None if there is none. If that test is paired, the means cover only the seeds that both results
+    have.
+    """
+    is_paired = bool(line and line["paired"])
+    if is_paired:
+        seeds = set.intersection(*({row["seed"] for row in own} for own in trials))
+        trials = [[row for row in own if row["seed"] in seeds] for own in trials]
+    means = [_average(metric, own) for own in trials]
+    if line and is_paired and not any(mean.never_ended for mean in means):
+        # The test left out both trials of a pair if one of them has no value.
+        return [
+            it._replace(position=line[side], counted=line["trials"])
+            for it, side in zip(means, SIDES)
+        ]
+    return means
+
+
+def _average(metric: str, trials: Sequence[Row]) -> Reading:
+    is_loss = anomaly_kind_of(metric) is Anomaly.LOST_WRITES
+    return combine(
+        (read_loss if is_loss and not row.get(metric) else read)(row, metric) for row in trials
+    )
+
+
+def format_both(means: Sequence[Reading], line: Line | None) -> tuple[str, str]:
+    """Return a metric's means in the two compared results as two texts for the table.
+
+    `line` is the statistical test of their difference. If several seeds confirm a difference that
+    rounding would hide, both texts get one more decimal, as in `89.5%` and `90.4%`.
+    """
+    first, second = map(format_reading, means)
+    if first == second and line and is_decided(line) and means[0].trials > 1:
+        finer = format_reading(means[0], 1), format_reading(means[1], 1)
+        return finer if finer[0] != finer[1] else (first, second)
+    return first, second
+
+
+def rounds_away(means: Sequence[Reading], line: Line | None) -> bool:
+    """Return whether two means have the same text, so that a table cannot show their difference."""
+    first, second = format_both(means, line)
+    return first == second and all(mean.position is not None for mean in means)
+
+
+def judge_difference(
+    means: Sequence[Reading], line: Line | None, only_worse: bool
+) -> tuple[str, ...]:
+    """Return the words of the verdict on the difference of two means, such as `("worse", "new")`.
+
+    The tuple is empty if there is no difference to report. `line` is the statistical test of the
+    difference. `only_worse` says that the user passed `--worse`. A regression that this option
+    accepts then gets the verdict `("tolerated",)`.
+    """
+    first, second = means
+    if rounds_away(means, line):
+        return ()
+    if line and has_unequal_lengths(line):
+        return ("not judged",)
+    if line and only_worse and is_tolerated(line):
+        return ("tolerated",)
+    if line and is_decided(line):
+        return _judge_decided(means, line)
+    if line is None:
+        return ("untested",) if (first.rank is None) != (second.rank is None) else ()
+    if line["undecided"]:
+        if min(it.trials for it in means) > 1:
+            return ("undecided",)
+        return (
+            ("untested", "large")
+            if all(it.counted == it.trials and not it.never_ended for it in means)
+            else ("untested",)
+        )
+    return ("untested",) if line["told_apart"] is None and first.position != second.position else ()
+
+
+def _judge_decided(means: Sequence[Reading], line: Line) -> tuple[str, ...]:
+    if line.get("new_anomaly"):
+        return "worse", "new"
+    direction = {True: "worse", False: "better", None: "changed"}[line["worse"]]
+    lower, higher = sorted(means, key=lambda it: it.rank or 0)
+    if lower.kind is Kind.AT_LEAST or (higher.kind is Kind.AT_MOST and higher.low <= lower.high):
+        return (f"may be {direction}",)
+    if not is_significant(line):
+        return direction, "all seeds"
+    return (direction, "one seed") if means[0].trials == 1 else (direction,)

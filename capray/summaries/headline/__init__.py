@@ -1,0 +1,1 @@
+"""What each configuration gave up at one point of a sweep."""

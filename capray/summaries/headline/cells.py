@@ -1,0 +1,153 @@
+"""Write the texts for each configuration in the bar figure of a sweep and in its table."""
+
+from collections.abc import Iterable, Iterator
+from statistics import fmean
+
+from capray.common.theme import format_duration, percent
+from capray.summaries.captions.unsettled_trials import mark_growth
+from capray.summaries.headline.sentences import (
+    describe_cluster_and_workload,
+    format_mean_count,
+)
+from capray.summaries.headline.spread import (
+    explain_growth_mark,
+    explain_inconsistency_without_stale_reads,
+)
+from capray.summaries.headline.summary_by_database import DatabaseSummary, PartitionSummary
+from capray.summaries.points.summary_by_side import SEEN
+
+NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
+
+
+def format_stale_reads(store: DatabaseSummary) -> str:
+    """Return the percentage of stale reads, or the consumer lag if the database is a log."""
+    if store.stale_shares:
+        return mark_growth(percent(fmean(store.stale_shares)), store.may_miss_stale_reads)
+    return f"{format_duration(store.consumer_lag_us)} lag" if store.consumer_lag_us else "n/a"
+
+
+def format_lost_writes(store: DatabaseSummary) -> str:
+    """Return the mean number of lost writes as text.
+
+    If no write was lost but last-write-wins discarded some, return a text such as `12 overwritten`.
+    """
+    if store.overwrites and not store.lost_writes:
+        return f"{format_overwritten_count(store)} overwritten"
+    if not store.lost_counts:
+        return NOT_MEASURED
+    return mark_growth(format_mean_count(fmean(store.lost_counts)), store.can_lose_more)
+
+
+def format_loss_in_figure(store: DatabaseSummary, as_rpo: bool) -> str:
+    """Return a configuration's data loss as text, in seconds with `as_rpo` and else as a count.
+
+    The seconds are the RPO, which unlike the count hardly depends on the request rate.
+    """
+    if not as_rpo or not (store.lost_counts or store.overwrites):
+        return format_lost_writes(store)
+    if store.lost_writes:
+        seconds = format_mean_count(max(1, fmean(store.lost_times_us)) / 1e6)
+        return mark_growth(f"{seconds} s", store.can_lose_more)
+    return "overwritten" if store.overwrites else mark_growth("0 s", store.can_lose_more)
+
+
+def has_rpo(configurations: Iterable[DatabaseSummary]) -> bool:
+    """Return whether the RPO is known for all trials that have a count of lost writes.
+
+    Results from older versions of capray have only the count.
+    """
+    return all(len(it.lost_times_us) == len(it.lost_counts) for it in configurations)
+
+
+def format_overwritten_count(configuration: DatabaseSummary) -> str:
+    """Return the mean number of writes that last-write-wins discarded, or `some` if unknown."""
+    if not (counts := configuration.discarded_counts):
+        return "some"
+    return mark_growth(format_mean_count(fmean(counts)), configuration.can_discard_more)
+
+
+def format_verdict(store: DatabaseSummary) -> str:
+    """Return the text of a configuration's "Linearizable" column.
+
+    It is `yes` if every trial was linearizable, and `no` if any trial was not. Otherwise it is
+    `unknown`, or `not checked` if no trial has a verdict.
+    """
+    if store.linearizable < store.checked:
+        return "no"
+    if store.checked == store.trials:
+        return "yes"
+    return "unknown" if store.checked else NOT_CHECKED
+
+
+def list_results(store: DatabaseSummary, as_rpo: bool = False) -> str:
+    """Return one line with a configuration's lost writes, stale reads and linearizability.
+
+    The figure's layout for phones shows this line instead of three columns.
+    """
+    parts = []
+    lost = format_loss_in_figure(store, as_rpo)
+    if store.lost_writes or (store.can_lose_more and not store.overwrites):
+        noun = "write" if lost == "1" else "writes"
+        parts.append(f"RPO {lost}" if as_rpo else f"{lost} {noun} lost")
+    elif store.overwrites:
+        parts.append(lost.replace("overwritten", "writes overwritten"))
+    if lost == NOT_MEASURED:
+        parts.append(f"loss {NOT_MEASURED}")
+    if store.stale:
+        parts.append(f"{format_stale_reads(store)} stale reads")
+    elif store.consumer_lag_us and not store.stale_shares:
+        parts.append(format_stale_reads(store))
+    if store.linearizable < store.checked:
+        parts.append("not linearizable")
+    elif store.checked == store.trials:
+        parts.append("linearizable")
+    else:
+        parts.append(f"linearizability {format_verdict(store)}")
+    return ", ".join(parts)
+
+
+def describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
+    """Yield the sentences of the bar figure's caption: the trials' conditions and any caveats."""
+    configurations = cut.stores
+    yield describe_cluster_and_workload(cut)
+    if not has_rpo(configurations) or any(
+        it.can_lose_more or it.may_miss_stale_reads for it in configurations
+    ):
+        yield from explain_growth_mark(configurations)  # The RPO has no count of overwrites.
+    fewest, most = (
+        pick(configuration.trials for configuration in configurations) for pick in (min, max)
+    )
+    if most > 1:
+        trials = f"{most}" if fewest == most else f"{fewest} to {most}"
+        yield f"Values are means of {trials} trials."
+    if has_real:
+        yield "Each diamond is one trial on real servers."
+    if any(
+        configuration.lost_writes and format_verdict(configuration) == "yes"
+        for configuration in configurations
+    ):
+        yield "A trial that loses writes is still linearizable if no read exposes the loss."
+    least = min(configuration.before.answered for configuration in configurations)
+    stalest = max(configuration.before.wrong for configuration in configurations)
+    if cut.length and least < 0.99:
+        yield f"Before the partition, availability was as low as {percent(least)}."
+    if cut.length and stalest >= SEEN:
+        yield f"Before the partition, up to {percent(stalest)} of reads were stale."
+
+
+def explain_terms(cut: PartitionSummary) -> Iterator[str]:
+    """Yield the caption's sentences that explain terms such as RPO, and results that may surprise."""
+    configurations = cut.stores
+    if has_rpo(configurations) and any(it.lost_writes for it in configurations):
+        yield "The RPO is the time that the lost writes span."
+    logs = [it for it in configurations if it.consumer_lag_us and not it.stale_shares]
+    if any(configuration.leader_in_minority for configuration in logs):
+        yield "A log has a leader for each key, so the majority can keep some of its leaders."
+    if logs:
+        yield "The consumers of a log lag instead of reading stale values."
+    if any(
+        configuration.overwrites and not configuration.lost_writes
+        for configuration in configurations
+    ):
+        yield "Overwritten writes lost a last-write-wins conflict."
+    yield from explain_inconsistency_without_stale_reads(configurations)

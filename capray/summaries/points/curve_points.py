@@ -1,0 +1,67 @@
+"""Summarize the trials of one grid point, by the one rule that every plot of a sweep follows.
+
+- A point is the mean over all its seeds, with the 95% confidence interval of that mean.
+  A user can choose the median with the range instead, which then holds for the whole figure.
+- If the trials fall into distinct outcomes, no centre describes them, so each trial is drawn too.
+- If a measured time, such as the time to converge, never ended in some trial, the point has no
+  value, because the mean of the other trials would be too low.
+- A metric that is true or false is the fraction of trials in which it is true, with its Wilson
+  interval.
+
+Trials that have no value for another reason are counted, so that a figure can say how many.
+"""
+
+from collections.abc import Sequence
+from statistics import median
+from typing import NamedTuple
+
+from capray.common.plain_data import Row
+from capray.measures.findings import unit_of
+from capray.measures.readings import count_never_ended, history_only_column
+from capray.summaries.points.outcomes import has_distinct_outcomes
+from capray.summaries.points.plot_series import Estimate, estimate_from_values, list_values
+from capray.sweep.stats import summarize
+
+STATISTICS = ("mean", "median")
+
+
+class PointSummary(NamedTuple):
+    """The trials of one point, summarized for one metric.
+
+    Attributes:
+        mean: The mean with its confidence interval, or None if the measured time never ended in
+            some trial, or if no trial has a value.
+        values: The value of each trial that has one, with that trial.
+        censored: The number of trials in which the timed event never happened.
+        is_distinct: Whether the trials fall into distinct outcomes.
+    """
+
+    mean: Estimate | None
+    values: Sequence[tuple[float, Row]]
+    censored: int
+    is_distinct: bool
+
+    @property
+    def spread(self) -> Estimate:
+        """The median and the range of the values, of which there must be at least one."""
+        values = [value for value, _ in self.values]
+        return Estimate(median(values), min(values), max(values), len(values))
+
+
+def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
+    """Summarize one metric over the trials of one point.
+
+    Some metrics, such as stale reads, need the database's own order of writes. If no trial has a
+    value, the variant that needs only the clients' history is used instead.
+    """
+    censored = count_never_ended(rows, column)
+    if not (values := list_values(rows, column)):
+        column = history_only_column(column)
+        values = list_values(rows, column)
+    if censored or not values:
+        return PointSummary(None, values, censored, False)
+    if all(isinstance(row.get(column), bool) for _, row in values):
+        fraction, low, high, trials, _ = summarize([row[column] for _, row in values])
+        return PointSummary(Estimate(fraction or 0.0, low, high, trials), values, 0, False)
+    is_distinct = has_distinct_outcomes([value for value, _ in values], unit_of(column) == "share")
+    return PointSummary(estimate_from_values(values, column), values, 0, is_distinct)

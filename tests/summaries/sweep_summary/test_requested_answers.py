@@ -1,0 +1,110 @@
+"""A sweep's summary has the write outage, the metrics that the user named, and what happened."""
+
+import re
+
+import pytest
+from msgspec.structs import replace
+from support.headline_rows import SLOW, S, summary_text
+
+import capray
+from capray.reports.curves_file import load_curves
+from capray.sweep.run import build_sweep_manifest
+
+SAFE = SLOW | {"lost_writes": 0, "discarded_writes": 0, "convergence_us": S}
+ZEROS = "Every row has 0 for stale reads during the partition, lost writes and overwritten writes."
+
+
+def at(seconds: int, **more) -> dict:
+    return SAFE | {"duration": f"{seconds}s", "duration_us": seconds * S} | more
+
+
+def own_count(record: capray.Record) -> dict[str, int]:
+    return {"own_count": 17}
+
+
+def test_named_metrics_reach_the_table_and_the_figure_without_new_trials(tmp_path) -> None:
+    sweep = capray.Sweep(
+        variants=["abd"], nodes=[3], durations=["1s"], seeds=1, after="1s", measures=[own_count]
+    )
+    digest, _ = capray.run_sweep(sweep, tmp_path, "local")
+    more = replace(sweep, measures=[own_count, "messages_per_op"])
+    results = capray.run_sweep(more, tmp_path, "local")
+    assert results.manifest()["digest"] == digest
+    text = summary_text(results.ordered(), results.manifest())
+    assert re.search(r"operation +count\n.* [\d.]+ +17\n", text)
+    plotted = [panel.metric.column for panel in load_curves(results).panels[0]]
+    assert plotted[-2:] == ["messages_per_op", "own_count"]
+
+
+def test_a_full_table_with_the_write_outage_fits_80_columns() -> None:
+    bad = {"stale_read_fraction_during": 0.2, "lost_writes": 204, "discarded_writes": 37}
+    rows = [at(it, nodes=it, write_outage_us=11 * S, **bad) for it in (5, 20)]
+    [heading] = [it for it in summary_text(rows, width=80).splitlines() if "Partition" in it]
+    assert heading.split()[4:] == ["outage", "reads", "writes", "written", "izable", "converge"]
+
+
+def test_columns_of_zeros_become_a_sentence() -> None:
+    text = summary_text([SAFE])
+    assert ZEROS in text.splitlines()
+    assert "Over-" not in text
+
+
+@pytest.mark.parametrize(
+    "other", [{"lost_writes": 1}, {"lost_writes": None}, {"unsettled_loss": True}]
+)
+def test_a_column_stays_unless_every_trial_has_an_exact_zero(other: dict) -> None:
+    text = summary_text([at(5), at(20), at(20, seed=1, **other)])
+    assert " Lost " in text
+    assert "Every row has 0 for stale reads during the partition and overwritten writes." in text
+
+
+def test_the_opening_says_that_a_node_never_served_again() -> None:
+    stuck = at(5, recovery_first_write_us=None, recovery_first_write_censored=True)
+    opening = summary_text([stuck, at(20)]).partition("\n\n")[0]
+    assert "slow never recovered in 1 of 2 trials: a node served no write between" in opening
+    assert "never recovered" not in summary_text([at(5), at(20)])
+
+
+@pytest.mark.parametrize(
+    ("peak", "time"),
+    [
+        ({"convergence_us": 82 * S}, "82 s"),
+        (
+            {"convergence_us": None, "convergence_censored": True, "condition_observed_us": S // 2},
+            ">0.5 s",
+        ),
+    ],
+)
+def test_a_dense_sweep_begins_with_its_longest_time_to_converge(peak: dict, time: str) -> None:
+    rows = [at(it, **(peak if it == 98 else {})) for it in range(2, 120)]
+    heading, line, *_ = summary_text(rows).replace("\xa0", " ").splitlines()
+    assert heading == "The longest time to converge in any trial:"
+    assert line == f"  slow: {time}, after a partition of 98 s."
+    assert "longest time" not in summary_text(rows[::12])
+
+
+@pytest.mark.parametrize(
+    ("policy", "link", "advises"),
+    [("etcd", {}, True), ("crdt", {}, False), ("crdt", {"transport": "tcp"}, True)],
+)
+def test_only_trials_over_tcp_get_the_advice_on_a_dense_sweep(policy, link, advises) -> None:
+    sweep = capray.Sweep(variants=[policy], nodes=[5], durations=["5s", "20s"], base={"link": link})
+    rows = [at(it, label=policy, policy=policy) for it in (5, 20)]
+    text = summary_text(rows, build_sweep_manifest(sweep, "local", ""))
+    assert ("dense sweep" in text) == advises
+
+
+@pytest.mark.parametrize(
+    ("shapes", "extent"),
+    [
+        (("leader-minority", "leader-minority"), "including any leader"),
+        (("majority", "majority"), "but no leader"),
+        (("leader-minority", "majority"), "with the leader only for etcd"),
+    ],
+)
+def test_the_summary_says_whether_the_partition_isolated_the_leader(shapes, extent: str) -> None:
+    rows = [
+        at(5, label=policy, policy=policy, shape=shape, condition_split="2|3")
+        for policy, shape in zip(("etcd", "redis"), shapes)
+    ]
+    assert f"isolates a minority of the nodes, {extent}." in summary_text(rows)
