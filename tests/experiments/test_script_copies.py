@@ -2,7 +2,7 @@
 
 A copy must give the script's result in `results/ci-NAME`. For a script without that directory,
 `stored_answers.json` has the digest and the answers of a smaller run. These tests take long, so they
-run only if CAPRAY_COPIES names an engine. `.ci/run reproduce` runs them against the installed package.
+run only if CAPRAY_COPIES names an engine. `.ci/run scripts` runs them against the installed package.
 
     CAPRAY_COPIES=local python -m pytest tests/experiments/test_script_copies.py
 

@@ -23,14 +23,10 @@ from capray.scenario.stories.story import apply_variant, story_from_dict
 
 pytestmark = pytest.mark.extended
 
-VERSION, COMMIT = "0.14.0", "e41749ac"
+VERSION, COMMIT = "0.15.0", "b522ce01"
 # For each policy whose defaults have changed, the settings with which the changelog restores the
 # earlier behaviour, such as {"cassandra": {"num_tokens": 1}}. An incident's own settings win.
-INCIDENT_SETTINGS: dict[str, dict[str, object]] = {
-    "cassandra": {"past_reads": 0, "num_tokens": 1, "fd_max_interval": "2000000s"},
-    "etcd": {"version": "3.4"},
-    "postgres": {"rejoin": "rewind"},
-}
+INCIDENT_SETTINGS: dict[str, dict[str, object]] = {}
 SMALL = ("--engine=local", "--scale=ci", "--seeds=1")
 # The options that keep the run of each script to copy small.
 SCRIPTS = {
@@ -147,7 +143,7 @@ def test_the_tables_have_every_script_to_copy_and_every_page_with_an_example(rel
 def test_a_script_to_copy_runs(release, name, tmp_path):
     script = f"experiments/{name}.py"
     if (release / script).read_bytes() == (ROOT / script).read_bytes():
-        pytest.skip("the script is unchanged, and `.ci/run reproduce` runs a copy of it")
+        pytest.skip("the script is unchanged, and `.ci/run all` runs a copy of it")
     shutil.copy(release / script, tmp_path / "mine.py")
     run_python(tmp_path, "mine.py", *SMALL, *SCRIPTS[name], "--out=out")
     assert capray.Results(tmp_path / "out").manifest()["trials"]
