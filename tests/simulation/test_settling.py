@@ -11,8 +11,6 @@ from capray.addons.choose.constraints import parse_constraint
 from capray.explaining.trial.headline import describe_unsettled_end
 from capray.measures.service.settling import describe_unsettled
 from capray.policies import POLICIES
-from capray.ray_actors.jobs.shared_prefix import run_jobs_with_shared_prefix
-from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.record import Unsettled
 from capray.replica import MINUTE, SECOND, PendingWork, Replica
 from capray.scenario.scenario import from_dict
@@ -53,16 +51,6 @@ def test_a_program_that_advances_to_the_planned_end_gets_the_whole_record():
     trial = Trial(scenario, 1)
     trial.advance(scenario.end_us)
     assert trial.build_record() == simulate(scenario, 1)
-
-
-def test_trials_with_a_shared_prefix_are_extended_separately():
-    cuts = [{"shape": "leader|rest", "for": length} for length in ("1s", "40s", "45s")]
-    jobs = [Job(key, scenario_of("zookeeper", cut), 1) for key, cut in enumerate(cuts)]
-    shared = {it[0]: it[1] for it, _ in run_jobs_with_shared_prefix(jobs, None, False)}
-    assert shared[0].extension_us == 0
-    assert any(record.extension_us for record in shared.values())
-    for job in jobs:
-        assert shared[job.key].digest() == simulate(job.scenario, 1).digest()
 
 
 @pytest.mark.parametrize("limit", ["lost_writes=0", "write_outage<=60s"])

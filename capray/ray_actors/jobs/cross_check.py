@@ -28,7 +28,7 @@ from capray.ray_actors.jobs.trial_jobs import (
 from capray.record.first_difference import describe_first_record_difference
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.simulation.arrival_recorder import PredictedWindow, Prediction, prediction_size_in_bytes
+from capray.simulation.arrival_recorder import Prediction, prediction_size_in_bytes
 
 # Trials beyond this many bytes of predictions run in lookahead windows, to bound the driver's
 # memory.
@@ -50,17 +50,14 @@ class PredictionStore:
         """Create an empty store for the predicted messages of the jobs whose keys are `wanted`."""
         self.wanted = set(wanted)
         self.predictions: dict[int, Prediction] = {}
-        # The trials of a family begin with equal windows, of which one copy is enough.
-        self.distinct_windows: dict[PredictedWindow, PredictedWindow] = {}
         self.stored_bytes = 0
 
     def add(self, key: int, prediction: Prediction) -> None:
         """Store the predicted messages of the job `key`, if it has any and the store has room."""
-        distinct = self.distinct_windows
-        size = prediction_size_in_bytes([window for window in prediction if window not in distinct])
+        size = prediction_size_in_bytes(prediction)
         if prediction and self.stored_bytes + size <= MOST_STORED_BYTES:
             self.stored_bytes += size
-            self.predictions[key] = [distinct.setdefault(window, window) for window in prediction]
+            self.predictions[key] = prediction
 
     def pop_all(self) -> dict[int, Prediction]:
         """Remove and return the predicted messages of all jobs, by key.
@@ -69,7 +66,6 @@ class PredictionStore:
         """
         predictions, self.predictions = self.predictions, {}
         self.wanted.clear()
-        self.distinct_windows.clear()
         return predictions
 
 
