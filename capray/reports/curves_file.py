@@ -18,8 +18,6 @@ from capray.common.atomic_write import (
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT, join_names
 from capray.errors import InputError, invalid_value, require_writable, unknown_name, warn_input
-from capray.plotting.curves.axes import CONFIGURATION, dimension_name, line_label, select_trials
-from capray.plotting.curves.correction_notes import note_corrections
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.curves.curves_svg import (
     LEAST_WIDTH,
@@ -27,25 +25,7 @@ from capray.plotting.curves.curves_svg import (
     draw_curves_svg,
     fit_to_height,
 )
-from capray.plotting.curves.headings import title_for
-from capray.plotting.curves.panels import (
-    AVAILABILITY,
-    Curves,
-    Metric,
-    add_real_trials,
-    build_curves,
-    curves_as_csv,
-    require_metric,
-    with_all_clients,
-)
 from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
-from capray.plotting.curves.several_results import (
-    PlottedResult,
-    combine_results,
-    rows_for_plotting,
-    separate_configurations,
-)
-from capray.plotting.curves.trade_off.metric_paths import MetricPaths, build_metric_paths
 from capray.plotting.curves.trade_off.paths_plotly import plot_metric_paths
 from capray.plotting.drawing.restylable import build_restylable_figure
 from capray.reports.export.files import (
@@ -65,6 +45,26 @@ from capray.reports.export.result_files import refuse_file_of_results, write_num
 from capray.reports.export.svg_conversion import POINT
 from capray.reports.pages.curves_html import curves_as_page
 from capray.reports.pages.plot_page import PLOT_PAGE
+from capray.summaries.curves.axes import CONFIGURATION, dimension_name, line_label, select_trials
+from capray.summaries.curves.correction_notes import note_corrections
+from capray.summaries.curves.headings import title_for
+from capray.summaries.curves.metric_paths import MetricPaths, build_metric_paths
+from capray.summaries.curves.panels import (
+    AVAILABILITY,
+    Curves,
+    Metric,
+    add_real_trials,
+    build_curves,
+    curves_as_csv,
+    require_metric,
+    with_all_clients,
+)
+from capray.summaries.curves.several_results import (
+    PlottedResult,
+    combine_results,
+    rows_for_plotting,
+    separate_configurations,
+)
 from capray.summaries.points.curve_dimensions import RESULT, find_dimensions
 from capray.summaries.points.curve_points import STATISTICS
 from capray.summaries.points.plot_series import normalize_rows

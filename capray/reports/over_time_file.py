@@ -16,21 +16,9 @@ from capray.common.bare_durations import require_unit
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT, join_names
 from capray.errors import InputError, duration_us, invalid_value, show_us
-from capray.plotting.curves.axes import line_label, select_trials
 from capray.plotting.curves.curves_svg import LEAST_WIDTH, WIDE
-from capray.plotting.curves.several_results import rows_for_plotting
 from capray.plotting.drawing.restylable import build_restylable_figure
 from capray.plotting.over_time import records_plotly as of_records
-from capray.plotting.over_time.time_caption import describe_time_curves, note_outdated_counts
-from capray.plotting.over_time.time_curves import (
-    TIME_TITLE,
-    TimeCurves,
-    build_time_curves,
-    has_counts,
-    read_counts,
-    select_longest_partitions,
-    time_curves_as_csv,
-)
 from capray.plotting.over_time.time_plotly import plot_time_curves
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.record.record import Record
@@ -50,6 +38,18 @@ from capray.reports.pages.report_sections.over_time_section import (
     with_size_menu,
 )
 from capray.reports.pages.sweep_page import load_report_rows
+from capray.summaries.curves.axes import line_label, select_trials
+from capray.summaries.curves.several_results import rows_for_plotting
+from capray.summaries.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.summaries.over_time.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_time_curves,
+    has_counts,
+    read_counts,
+    select_longest_partitions,
+    time_curves_as_csv,
+)
 from capray.summaries.points.plot_series import names_by_label
 from capray.sweep.results import LazyRows, Results, require_coordinate_columns
 from capray.sweep.running.trial_replay import replay, scenario_of_row

@@ -27,16 +27,16 @@ from capray.explaining.trial.fault_caveats import (
     fault_notes,
 )
 from capray.explaining.trial.placements import placement_notes
-from capray.plotting.curves.axes import arrange_trials
-from capray.plotting.single_trial.parallel_replays import replay_in_parallel
 from capray.policies.display_names import database_name
 from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
 from capray.reports.pages.custom_figures import load_custom_figures
 from capray.reports.pages.html import LESSON
 from capray.reports.pages.run_page import write_run
+from capray.reports.parallel_replays import replay_in_parallel
 from capray.reports.study_page import write_study_report
 from capray.scenario.scenario import Scenario
+from capray.summaries.curves.axes import arrange_trials
 from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import variant_display_names
@@ -49,9 +49,9 @@ from capray.sweep.study_framework.measured_vs_published import as_csv
 from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
 
 if TYPE_CHECKING:
-    from capray.plotting.curves.panels import Curves
     from capray.reports.curves_file import StoredPlot
     from capray.reports.export.files import PictureFormat
+    from capray.summaries.curves.panels import Curves
 
 ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial
@@ -203,9 +203,9 @@ def save_figures(
         >>> "curves.csv" in [file.name for file in save_figures("results/mine")]
         True
     """
-    from capray.plotting.curves.panels import curves_as_csv
     from capray.reports.export import files
     from capray.reports.export.paper_fit import adapt_for_paper, describe_needed_widths
+    from capray.summaries.curves.panels import curves_as_csv
 
     files.require_picture_options(formats, width)
     results = Results(results_directory(directory, "directory"))

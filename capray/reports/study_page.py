@@ -14,12 +14,12 @@ from capray.common.atomic_write import clear_links
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import unknown_name
-from capray.plotting.curves.correction_notes import correction_paragraph
 from capray.reports.pages.figure_html import figure_as_html, split_off_title
 from capray.reports.pages.html import collapsible_section, write_page
 from capray.reports.pages.page_commands import split_recorded_command
 from capray.reports.pages.plot_page import write_plot_page
 from capray.reports.pages.report_sections.trial_table import trials_table
+from capray.reports.pages.sections import correction_paragraph
 from capray.summaries.captions.answer_caveats import describe_answer_caveats
 from capray.summaries.points.plot_series import deadline_of
 from capray.sweep.storage.manifest import Manifest

@@ -9,9 +9,9 @@ from capray.addons.real_servers.comparison import ComparedMetric, compare_with_s
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, percent
 from capray.measures.readings import word
-from capray.plotting.curves.axes import point_of
-from capray.plotting.curves.caption import name_real_servers
 from capray.summaries.captions.display_names import add_display_names
+from capray.summaries.curves.axes import point_of
+from capray.summaries.curves.caption import name_real_servers
 from capray.sweep.results import Results
 from capray.sweep.running.trial_replay import scenario_of_row
 from generators.doc_pages import ROOT, markdown_table

@@ -18,8 +18,8 @@ from generators.results_index import (
 from support.tiny_sweep import TINY_SWEEP
 
 from capray import Results, run_sweep
-from capray.plotting.curves.correction_notes import describe_pending_corrections
 from capray.reports.pages.stored_answer import first_sentence
+from capray.summaries.curves.correction_notes import describe_pending_corrections
 
 
 @pytest.mark.extended

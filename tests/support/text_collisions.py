@@ -15,7 +15,7 @@ from pathlib import Path
 from generators import chromium
 from generators.chromium import Browser, open_browser
 
-from capray.plotting.curves.caption import BOUND_ARROWS
+from capray.summaries.curves.caption import BOUND_ARROWS
 
 WIDTHS = (830, 1300)
 SLACK = 3  # The box of a text is larger than its letters by about this many pixels.

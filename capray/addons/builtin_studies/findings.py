@@ -6,7 +6,7 @@ from html import escape
 from capray.addons.builtin_studies.real_comparison import select_judged
 from capray.common.theme import format_count, join_names
 from capray.measures.readings import Kind, Reading, combine, word
-from capray.plotting.study_reports.trial_ranges import format_rounded
+from capray.summaries.study_ranges import format_rounded
 from capray.sweep.study_framework.measured_vs_published import IN_ANSWER, Answer
 
 

@@ -10,7 +10,8 @@ from capray.addons.builtin_studies.real_comparison import (
     plot_real_comparison,
     tabulate_verdicts,
 )
-from capray.plotting.study_reports.trial_ranges import RangePlot, describe_trials, format_range
+from capray.plotting.study_reports.trial_ranges import RangePlot
+from capray.summaries.study_ranges import describe_trials, format_range
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,
     format_answer_value,

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Any
 
 from capray.common.plain_data import Row
-from capray.plotting.curves.axes import CurveAxis, Tick
 from capray.plotting.curves.layout.category_labels import (
     LABEL_SIZE,
     fit_category_labels,
@@ -20,15 +19,13 @@ from capray.plotting.curves.layout.plot_frame import (
     format_point,
 )
 from capray.plotting.curves.layout.point_notes import NOTE_SIZE, PointNote
-from capray.plotting.curves.panels import (
+from capray.plotting.drawing.style import escape_for_plotly, scatter
+from capray.summaries.curves.axes import CurveAxis, Tick
+from capray.summaries.curves.panels import (
     CurvePoint,
     Panel,
 )
-from capray.plotting.drawing.style import (
-    escape_for_plotly,
-    format_trial_coverage,
-    scatter,
-)
+from capray.summaries.points.estimate_text import format_trial_coverage
 
 TEXT_SIDES = {"start": "right", "middle": "center", "end": "left"}
 

@@ -16,15 +16,16 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count
 from capray.errors import duration_us
-from capray.plotting.curves.axes import DURATION, CurveAxis, Tick
 from capray.plotting.curves.layout.category_labels import extra_label_height
 from capray.plotting.curves.layout.plot_frame import Pen, PlotArea, PlotFrame, draw_legend
-from capray.plotting.curves.panels import AVAILABILITY, CurvePoint, Panel
 from capray.plotting.drawing.canvas import PAGE, Drawing, wrap_evenly
-from capray.plotting.drawing.style import LineStyle, format_estimate_briefly
+from capray.summaries.curves.axes import DURATION, CurveAxis, Tick
+from capray.summaries.curves.configuration_styles import LineStyle
+from capray.summaries.curves.panels import AVAILABILITY, CurvePoint, Panel
 from capray.summaries.headline.sentences import format_partition_duration
 from capray.summaries.headline.summary_by_database import DatabaseSummary, PartitionSummary
 from capray.summaries.points.curve_points import summarize_point
+from capray.summaries.points.estimate_text import format_estimate_briefly
 from capray.summaries.points.plot_series import Estimate, names_by_label
 
 WIDTH, HEIGHT = 246.0, 178.0

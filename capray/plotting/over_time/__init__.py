@@ -1,1 +1,1 @@
-"""The figure of availability and stale reads over time. Start with `time_curves.py`."""
+"""Draw availability and stale reads over time. Start with `time_svg.py`."""

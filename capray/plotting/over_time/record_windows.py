@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 
 from capray.measures.consistency.list_anomalous_operations import stale_read_ages
 from capray.measures.inputs.trial_data import TrialData, trial_data_of
-from capray.plotting.over_time.time_sides import RecordSides
 from capray.record.record import Record
+from capray.summaries.over_time.time_sides import RecordSides
 from capray.sweep.running.window_counts import staleness_of
 
 

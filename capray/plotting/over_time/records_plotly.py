@@ -16,11 +16,6 @@ from capray.common.bare_durations import require_unit
 from capray.common.theme import LIGHT, format_count, format_duration, join_names
 from capray.errors import duration_us, invalid_value, show_us
 from capray.measures.inputs.phases import intended_start_us
-from capray.plotting.curves.panels import AVAILABILITY, STALE_READS
-from capray.plotting.drawing.configuration_styles import (
-    assign_configuration_styles,
-    make_distinguishable,
-)
 from capray.plotting.drawing.restylable import (
     build_restylable_figure,
     layout_with_template,
@@ -28,7 +23,6 @@ from capray.plotting.drawing.restylable import (
     make_panel_title,
 )
 from capray.plotting.drawing.style import (
-    LineStyle,
     escape_for_plotly,
     hollow_marker,
     legend_room,
@@ -36,9 +30,15 @@ from capray.plotting.drawing.style import (
     scatter,
 )
 from capray.plotting.over_time.record_windows import Fractions, WindowCounts
-from capray.plotting.over_time.time_sides import RecordSides, sort_sides
 from capray.record.record import Record
 from capray.replica import SECOND
+from capray.summaries.curves.configuration_styles import (
+    LineStyle,
+    assign_configuration_styles,
+    make_distinguishable,
+)
+from capray.summaries.curves.panels import AVAILABILITY, STALE_READS
+from capray.summaries.over_time.time_sides import RecordSides, sort_sides
 from capray.sweep.running.window_counts import active_spans
 
 TITLE = "Availability and stale reads"

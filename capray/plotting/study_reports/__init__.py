@@ -1,1 +1,1 @@
-"""The figures and the page layout that studies share."""
+"""The figures that studies share."""

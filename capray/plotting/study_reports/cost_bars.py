@@ -31,7 +31,7 @@ from capray.plotting.curves.layout.plot_frame import (
     draw_legend,
 )
 from capray.plotting.drawing.canvas import Drawing
-from capray.plotting.drawing.style import LineStyle
+from capray.summaries.curves.configuration_styles import LineStyle
 
 WIDTH, ROW, BAR, LABEL_LEFT = 830, 18, 10, 118  # pixels
 

@@ -10,12 +10,8 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 from plotly.subplots import make_subplots
 
-from capray.plotting.drawing.style import (
-    INK,
-    LineStyle,
-    apply_common_layout,
-    assign_line_styles,
-)
+from capray.plotting.drawing.style import INK, apply_common_layout, assign_line_styles
+from capray.summaries.curves.configuration_styles import LineStyle
 from capray.sweep.study_framework.measured_vs_published import Answer, error_bars
 
 Panel = dict[str, int]  # The keyword arguments `row` and `col` that select a plotly subplot.

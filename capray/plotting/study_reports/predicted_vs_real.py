@@ -14,8 +14,7 @@ from capray.measures.readings import Kind
 from capray.plotting.curves.layout.curve_scales import round_ticks
 from capray.plotting.curves.layout.plot_frame import MARGIN, Pen, draw_legend
 from capray.plotting.drawing.canvas import Drawing
-from capray.plotting.drawing.configuration_styles import assign_configuration_styles
-from capray.plotting.drawing.style import LineStyle
+from capray.summaries.curves.configuration_styles import LineStyle, assign_configuration_styles
 
 WIDTH, SIDE, SCALE, INSET = 830, 222, 48, 6  # pixels
 TITLE = "Predicted against real values under random fault schedules"

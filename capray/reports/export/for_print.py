@@ -12,22 +12,7 @@ from typing import TYPE_CHECKING
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.common.theme import DARK, LIGHT, format_count
-from capray.plotting.curves.axes import DURATION, NODES, value_with_most
-from capray.plotting.curves.correction_notes import note_corrections
 from capray.plotting.curves.curves_svg import LEAST_WIDTH, draw_curves_svg
-from capray.plotting.curves.panels import (
-    AVAILABILITY,
-    STALE_READS,
-    WORST_NODE,
-    Curves,
-    build_curves,
-    curves_as_csv,
-    measured_metric,
-)
-from capray.plotting.curves.trade_off.metric_paths import (
-    build_metric_paths,
-    drop_stale_reads_of_logs,
-)
 from capray.plotting.drawing.canvas import render_svg_versions
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.plotting.headline_figure.by_duration import (
@@ -39,13 +24,6 @@ from capray.plotting.headline_figure.by_duration import (
     tile_panels,
 )
 from capray.plotting.headline_figure.by_duration import WIDTH as PANEL_WIDTH
-from capray.plotting.over_time.time_caption import describe_time_curves, note_outdated_counts
-from capray.plotting.over_time.time_curves import (
-    TIME_TITLE,
-    TimeCurves,
-    build_stored_time_curves,
-    time_curves_as_csv,
-)
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.reports.export.paper_fit import draw_curves_for_paper
 from capray.reports.pages.report_sections.labels_and_captions import (
@@ -54,10 +32,32 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     select_measure_columns,
 )
 from capray.summaries.captions.display_names import add_display_names, variants_of
+from capray.summaries.curves.axes import DURATION, NODES, value_with_most
+from capray.summaries.curves.correction_notes import note_corrections
+from capray.summaries.curves.metric_paths import (
+    build_metric_paths,
+    drop_stale_reads_of_logs,
+)
+from capray.summaries.curves.panels import (
+    AVAILABILITY,
+    STALE_READS,
+    WORST_NODE,
+    Curves,
+    build_curves,
+    curves_as_csv,
+    measured_metric,
+)
 from capray.summaries.headline.summary_by_database import (
     PartitionSummary,
     durations_by_size,
     summarize_partition,
+)
+from capray.summaries.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.summaries.over_time.time_curves import (
+    TIME_TITLE,
+    TimeCurves,
+    build_stored_time_curves,
+    time_curves_as_csv,
 )
 from capray.summaries.points.cap_points import STALE
 from capray.summaries.points.curve_points import summarize_point

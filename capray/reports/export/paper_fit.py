@@ -13,10 +13,10 @@ import plotly.graph_objects as go
 from capray.common.theme import LIGHT, join_names
 from capray.errors import InputError
 from capray.plotting.curves.curves_svg import LEAST_WIDTH, draw_curves_svg, fit_to_height
-from capray.plotting.curves.panels import Curves
 from capray.reports.export.files import PictureFormat, lay_out_picture
 from capray.reports.export.svg_conversion import POINT, svg_size
 from capray.reports.pages.figure_html import adapt_for_phone, split_off_title
+from capray.summaries.curves.panels import Curves
 
 TALLEST_PT = 650  # The height of the text on a page.
 COLUMN_PT = 240  # The least width for a Plotly figure with a single panel.

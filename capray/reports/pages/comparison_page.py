@@ -12,8 +12,6 @@ from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import join_names
 from capray.measures.findings import unit_of
 from capray.measures.readings import NO_VALUE, Kind, mark_bound
-from capray.plotting.curves.panels import Curves
-from capray.plotting.curves.several_results import PlottedResult
 from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.reports.pages.curves_html import curves_as_html
@@ -22,6 +20,8 @@ from capray.reports.pages.report_sections.trial_table import table_of_results
 from capray.reports.pages.sections import definitions_section
 from capray.summaries.comparison.compared_values import format_value
 from capray.summaries.comparison.sentences import NarratedComparison
+from capray.summaries.curves.panels import Curves
+from capray.summaries.curves.several_results import PlottedResult
 from capray.summaries.points.plot_series import DEFAULT_DEADLINE_US, OF_RESULT, sort_rows
 from capray.sweep.comparison.point_differences import describe_left_out_trials, is_significant
 

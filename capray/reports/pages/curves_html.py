@@ -4,11 +4,11 @@ from html import escape
 
 from capray.common.theme import make_units_nonbreaking
 from capray.plotting.curves.curves_svg import NARROW, draw_curves_svg
-from capray.plotting.curves.panels import Curves
 from capray.plotting.curves.plotly_sheet import Plain, plot_curves_as_drawn
 from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.reports.pages.html import embed_plot, figure_page_text, folded_notes
 from capray.reports.pages.plotted_values import fold_curve_values
+from capray.summaries.curves.panels import Curves
 
 HINT = " Click a point to list its trials."
 DESKTOP = 1040  # pixels

@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from capray.common.plain_data import Row
 from capray.common.private_paths import publishable_command
-from capray.plotting.curves.correction_notes import describe_pending_corrections
 from capray.record.stored_records import is_real
+from capray.summaries.curves.correction_notes import describe_pending_corrections
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.storage.manifest import SOURCES, Manifest
 

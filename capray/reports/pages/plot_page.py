@@ -5,12 +5,12 @@ from pathlib import Path
 from typing import Any
 
 from capray.common.atomic_write import clear_links, write_file
-from capray.plotting.curves.correction_notes import describe_pending_corrections, note_corrections
-from capray.plotting.curves.panels import Curves
 from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.reports.pages.curves_html import curves_as_page
 from capray.reports.pages.figure_html import figure_as_html
 from capray.reports.pages.html import figure_page_text
+from capray.summaries.curves.correction_notes import describe_pending_corrections, note_corrections
+from capray.summaries.curves.panels import Curves
 from capray.sweep.results import Results
 
 PLOT_PAGE = "plot.html"

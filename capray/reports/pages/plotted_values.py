@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import percent
 from capray.plotting.curves.layout.plot_frame import describe_censored, format_point
-from capray.plotting.curves.panels import Curves, Panel
 from capray.plotting.curves.plotly_parts import name_trial
-from capray.plotting.drawing.style import format_trial_coverage
-from capray.plotting.over_time.time_curves import TIME_TITLE, TimeColumn, TimeCurves, TimeLine
 from capray.plotting.over_time.time_svg import LINE_NAMES, SOURCE_NAMES
 from capray.replica import SECOND
+from capray.summaries.curves.panels import Curves, Panel
+from capray.summaries.over_time.time_curves import TIME_TITLE, TimeColumn, TimeCurves, TimeLine
+from capray.summaries.points.estimate_text import format_trial_coverage
 
 FOLDED = "<details class=values><summary>Table of the plotted values</summary>{}</details>"
 

@@ -23,13 +23,12 @@ from capray.explaining.trial.headline import (
 from capray.explaining.trial.summary import summarize_trial
 from capray.measures.findings import unit_of
 from capray.measures.readings import IN_SENTENCE, Kind, read, word
-from capray.plotting.curves.correction_notes import correction_paragraph
-from capray.plotting.drawing.style import show_value
 from capray.record.record import Record
 from capray.reports.pages.html import LESSON, collapsible_section, write_page
 from capray.reports.pages.report_sections.labels_and_captions import definition_of
 from capray.reports.pages.report_sections.trial_section import trial_section
-from capray.reports.pages.sections import run_section
+from capray.reports.pages.sections import correction_paragraph, run_section
+from capray.summaries.points.estimate_text import show_value
 from capray.sweep.storage.manifest import Manifest
 
 KICKER = "{title}. <a href={lesson}>New to the CAP theorem? Play the lesson</a>"

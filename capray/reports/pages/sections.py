@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.plotting.curves.caption import describe_real_servers
 from capray.record.stored_records import is_real
 from capray.reports.pages.html import collapsible_section
 from capray.reports.pages.page_commands import build_reproduce_command, split_recorded_command
@@ -21,6 +20,8 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     definition_of,
 )
 from capray.summaries.captions.unsettled_trials import summarize_unsettled_trials
+from capray.summaries.curves.caption import describe_real_servers
+from capray.summaries.curves.correction_notes import describe_pending_corrections
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.running.trial_locations import describe_default_engine, describe_where_trials_ran
 from capray.sweep.storage.manifest import Manifest
@@ -156,3 +157,9 @@ def definitions_section() -> str:
         "Definitions of the metrics",
         MEANINGS.format(table=table.html(row_attributes=anchors)),
     )
+
+
+def correction_paragraph(rows: Iterable[Row], manifest: Manifest) -> str:
+    """Return the HTML line that opens a report whose values may be outdated, or else ""."""
+    line = describe_pending_corrections([(rows, manifest)])
+    return line and f"<p id=corrections>{html.escape(line)}</p>"

@@ -18,8 +18,6 @@ from pathlib import Path
 
 from capray.common.plain_data import Row
 from capray.explaining.trial.faults import FaultDetails
-from capray.plotting.curves.correction_notes import correction_paragraph
-from capray.plotting.curves.panels import Curves, build_curves
 from capray.plotting.headline_figure.by_duration import draw_bound_panels
 from capray.record.record import Record
 from capray.reports.pages.curves_html import curves_in_report
@@ -39,6 +37,7 @@ from capray.reports.pages.report_sections.trial_table import (
     trials_table,
 )
 from capray.reports.pages.sections import (
+    correction_paragraph,
     definitions_section,
     render_caption,
     run_section,
@@ -47,6 +46,7 @@ from capray.reports.pages.sections import (
 from capray.reports.pages.stored_answer import StoredAnswer, load_stored_answer
 from capray.summaries.captions.conditions import CONDITION_COLUMNS
 from capray.summaries.captions.display_names import add_display_names, display_names_of, variants_of
+from capray.summaries.curves.panels import Curves, build_curves
 from capray.summaries.headline.summary_by_database import (
     PartitionSummary,
     summarize_each_size,

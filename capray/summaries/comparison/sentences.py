@@ -9,8 +9,6 @@ from typing import NamedTuple
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import unit_of
 from capray.measures.readings import OMISSION_MARK, explain_bounds
-from capray.plotting.curves.caption import describe_real_servers
-from capray.plotting.curves.several_results import choose_headings
 from capray.summaries.captions.reversible_effects import warn_of_reversal
 from capray.summaries.comparison.change_size import censored_change, is_decided
 from capray.summaries.comparison.compared_values import (
@@ -20,6 +18,8 @@ from capray.summaries.comparison.compared_values import (
     name_metric,
 )
 from capray.summaries.comparison.comparison_table import ComparedPoint, ComparedValue
+from capray.summaries.curves.caption import describe_real_servers
+from capray.summaries.curves.several_results import choose_headings
 from capray.summaries.headline.sentences import format_partition_duration
 from capray.summaries.headline.summary_by_database import (
     PartitionSummary,

@@ -1,1 +1,1 @@
-"""What each configuration gave up at one point of a sweep."""
+"""What each configuration gave up at one point of a sweep. Start with `summary_by_database.py`."""

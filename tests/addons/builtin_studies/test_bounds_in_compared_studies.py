@@ -17,10 +17,10 @@ from capray.addons.builtin_studies.real_measurements import parse_measurements
 from capray.commands.experiment import parse_request
 from capray.experiments import mysql
 from capray.measures.readings import Kind, read
-from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Operation
 from capray.replica import SECOND
 from capray.simulation.trial import simulate
+from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import build_trial_scenario, points
 
 UNSETTLED = {"unsettled_loss": True}

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from capray import Results, plot_curves
-from capray.plotting.curves.panels import build_curves
-from capray.plotting.curves.several_results import rows_for_plotting
+from capray.summaries.curves.panels import build_curves
+from capray.summaries.curves.several_results import rows_for_plotting
 
 RESULTS = Path(__file__).parents[3] / "results"
 NO_LOSS = "No plotted trial lost an acknowledged write."

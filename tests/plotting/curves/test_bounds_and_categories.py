@@ -11,9 +11,9 @@ import capray
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.curves.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.plotting.curves.layout.plot_frame import BOUND_MARKER
-from capray.plotting.curves.panels import curves_as_csv, metric_for
 from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
 from capray.reports.curves_file import load_curves
+from capray.summaries.curves.panels import curves_as_csv, metric_for
 
 UNSETTLED = {"unsettled": "no leader", "unsettled_loss": True}
 METRICS = ["availability_during", "stale_read_fraction_during", "lost_writes"]

@@ -16,10 +16,10 @@ import capray
 from capray.errors import duration_us
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.curves.curves_svg import draw_curves_svg
-from capray.plotting.curves.panels import Curves, curves_as_csv
 from capray.plotting.drawing.canvas import PAGE
-from capray.plotting.drawing.style import show_value
 from capray.reports.curves_file import load_curves
+from capray.summaries.curves.panels import Curves, curves_as_csv
+from capray.summaries.points.estimate_text import show_value
 from capray.sweep.grid import points
 from capray.sweep.specification.axes import axis_result_columns
 

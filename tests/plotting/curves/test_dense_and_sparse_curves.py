@@ -6,10 +6,10 @@ from itertools import product
 import pytest
 
 import capray
-from capray.plotting.curves.axes import Tick
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.curves.layout.point_notes import NotePlacer
 from capray.reports.curves_file import load_curves
+from capray.summaries.curves.axes import Tick
 from capray.summaries.points.times_after_heal import are_sparse, warn_of_jumps_in_table
 
 SPARSE = (5, 20, 60)

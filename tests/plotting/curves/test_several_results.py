@@ -12,9 +12,9 @@ from support.curve_rows import grid, trials
 from support.recordings import OLD_RESULTS
 
 import capray
-from capray.plotting.comparison.curve_comparison import build_comparison_curves
-from capray.plotting.curves.several_results import PlottedResult
 from capray.reports.curves_file import load_curves
+from capray.summaries.comparison.curve_comparison import build_comparison_curves
+from capray.summaries.curves.several_results import PlottedResult
 
 METRICS = ["availability_during", "lost_writes"]
 

@@ -15,11 +15,11 @@ from support.recordings import OLD_RESULTS
 
 import capray
 from capray.measures.inputs.trial_data import trial_data_of
-from capray.plotting.over_time.time_caption import describe_time_curves
-from capray.plotting.over_time.time_curves import build_time_curves
 from capray.record.stored_records import load_record
 from capray.reports import over_time_file
 from capray.simulation.trial import resolve_scenario
+from capray.summaries.over_time.time_caption import describe_time_curves
+from capray.summaries.over_time.time_curves import build_time_curves
 from capray.sweep.running.trial_replay import replay
 from capray.sweep.running.window_counts import count_trial
 from capray.sweep.storage.rows import digest

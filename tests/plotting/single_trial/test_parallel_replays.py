@@ -7,14 +7,14 @@ import sys
 import pytest
 
 from capray import simulate
-from capray.plotting.single_trial.parallel_replays import replay_in_parallel
+from capray.reports.parallel_replays import replay_in_parallel
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="Only Linux replays in parallel.")
 
 
 @pytest.fixture(autouse=True)
 def two_cpus(monkeypatch):
-    monkeypatch.setattr("capray.plotting.single_trial.parallel_replays.usable_cpus", lambda: 2)
+    monkeypatch.setattr("capray.reports.parallel_replays.usable_cpus", lambda: 2)
 
 
 def test_replays_run_at_the_same_time_and_leave_no_process():

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from support.embedded_data import extract_embedded_data
 
-from capray.plotting.curves.panels import build_curves
 from capray.reports.export.for_print import build_print_figures
 from capray.reports.pages.html import page_text
 from capray.reports.pages.report_sections import further_metrics
 from capray.reports.pages.sweep_page import prepare_summary_rows
+from capray.summaries.curves.panels import build_curves
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.results import Results
 

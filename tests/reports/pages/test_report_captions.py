@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from capray import Results
-from capray.plotting.curves.panels import build_curves
 from capray.plotting.drawing.canvas import PAGE
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.reports.pages.curves_html import curves_in_report
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.summaries.captions.display_names import add_display_names
+from capray.summaries.curves.panels import build_curves
 from capray.summaries.points.plot_series import normalize_rows
 
 RESULTS = Path(__file__).parents[3] / "results"

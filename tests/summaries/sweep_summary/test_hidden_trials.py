@@ -16,11 +16,11 @@ from support.headline_rows import EAGER, LOSER, MAGIC, SERVER, SLOW, cut_of, sum
 import capray
 from capray.commands.terminal.nine_database_table import format_sweep_table
 from capray.common.theme import bracket_qualifier
-from capray.plotting.curves.panels import build_curves
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.sweep_page import summarize_default_and_sizes
 from capray.summaries.captions.display_names import add_display_names
+from capray.summaries.curves.panels import build_curves
 from capray.summaries.headline.sentences import headline
 from capray.summaries.headline.summary_by_database import BOTH, ELSEWHERE, ONE, UNCHECKED
 from capray.summaries.points.applicability import overwrites_conflicting_writes

@@ -9,10 +9,10 @@ import capray
 from capray.commands.terminal.run_output.seeds_summary import SeededTrial, format_seeds_summary
 from capray.explaining.trial.headline import describe_trial_outcome
 from capray.explaining.trial.summary import summarize_trial
-from capray.plotting.curves.panels import build_curves
 from capray.replica import Replica
 from capray.reports.pages.sweep_page import summarize_default_and_sizes
 from capray.scenario.scenario import Scenario
+from capray.summaries.curves.panels import build_curves
 from capray.summaries.headline.sentences import headline
 from capray.summaries.headline.summary_by_database import NO_RESULT
 from capray.summaries.points.plot_series import normalize_rows

@@ -3,7 +3,7 @@
 import pytest
 from support.curve_rows import trials
 
-from capray.plotting.curves.result_names import contrast_results
+from capray.summaries.curves.result_names import contrast_results
 from capray.sweep.comparison.spec_differences import describe_spec_differences
 
 

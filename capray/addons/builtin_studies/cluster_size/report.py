@@ -21,10 +21,14 @@ from capray.common.atomic_write import write_file
 from capray.common.display_table import DisplayTable
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, format_duration, join_names
-from capray.plotting.curves.axes import NODES, CurveAxis, Tick
-from capray.plotting.curves.caption import name_real_servers
 from capray.plotting.curves.curves_svg import draw_curves_svg
-from capray.plotting.curves.panels import (
+from capray.record.stored_records import find_real_results
+from capray.reports.pages.plot_page import write_plot_page
+from capray.summaries.captions.mean_text import format_mean
+from capray.summaries.curves.axes import NODES, CurveAxis, Tick
+from capray.summaries.curves.caption import name_real_servers
+from capray.summaries.curves.configuration_styles import COLOURS, LineStyle
+from capray.summaries.curves.panels import (
     CurveLine,
     CurvePoint,
     Curves,
@@ -34,12 +38,7 @@ from capray.plotting.curves.panels import (
     build_panel,
     curves_as_csv,
 )
-from capray.plotting.curves.sides import lacks_majority
-from capray.plotting.drawing.configuration_styles import COLOURS
-from capray.plotting.drawing.style import LineStyle
-from capray.record.stored_records import find_real_results
-from capray.reports.pages.plot_page import write_plot_page
-from capray.summaries.captions.mean_text import format_mean
+from capray.summaries.curves.sides import lacks_majority
 from capray.summaries.points.plot_series import Estimate
 from capray.sweep.results import Results
 from capray.sweep.specification.partition_side_sizes import side_sizes

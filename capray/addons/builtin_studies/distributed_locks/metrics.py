@@ -11,10 +11,10 @@ from capray.addons.builtin_studies.real_comparison import (
 )
 from capray.common.plain_data import Row
 from capray.measures.applications.locks import find_lock_holds, overlapping_holds
-from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
+from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import Sweep
 from capray.sweep.run import build_default_row
 from capray.sweep.study_framework.measured_vs_published import REAL_SERVERS, Answer

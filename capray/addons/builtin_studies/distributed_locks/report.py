@@ -14,8 +14,8 @@ from capray.common.theme import LIGHT, format_count, join_names
 from capray.errors import duration_us
 from capray.plotting.drawing.style import INK, SHADE, apply_common_layout
 from capray.plotting.study_reports.drawing import make_panels
-from capray.plotting.study_reports.trial_ranges import describe_trials, format_range, format_rounded
 from capray.replica import SECOND
+from capray.summaries.study_ranges import describe_trials, format_range, format_rounded
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,

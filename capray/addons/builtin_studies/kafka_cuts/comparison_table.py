@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 
 from capray.addons.builtin_studies.kafka_cuts.real_data import EVENTS, SETTINGS
 from capray.addons.builtin_studies.kafka_cuts.trial_metrics import answers
-from capray.plotting.study_reports.trial_ranges import format_range
+from capray.summaries.study_ranges import format_range
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import (
     UNKNOWN_CAUSE,

@@ -8,7 +8,7 @@ from capray.addons.builtin_studies.kafka_cuts.real_data import EVENTS, REAL, SET
 from capray.addons.builtin_studies.kafka_cuts.trial_metrics import read_metric
 from capray.addons.builtin_studies.range_page import RangeReport
 from capray.common.plain_data import Row
-from capray.plotting.study_reports.trial_ranges import summarize_range
+from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by
 from capray.sweep.study_framework.page_content import Page

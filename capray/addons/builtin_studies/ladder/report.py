@@ -30,10 +30,11 @@ from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.checkers.specs.builtin import model_named
 from capray.measures.checkers.verdict import AT_LEAST
 from capray.measures.readings import GROWTH_MARK
-from capray.plotting.drawing.style import INK, LineStyle, apply_common_layout
+from capray.plotting.drawing.style import INK, apply_common_layout
 from capray.plotting.study_reports.drawing import make_scatter
 from capray.policies.display_names import spell_out_policy
 from capray.policies.profiles import profile_of
+from capray.summaries.curves.configuration_styles import LineStyle
 from capray.sweep.grid import Sweep
 from capray.sweep.run import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command

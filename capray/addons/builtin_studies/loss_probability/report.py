@@ -9,10 +9,10 @@ from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names
 from capray.measures.readings import GROWTH_NOTE, read
 from capray.plotting.curves.curves_svg import draw_curves_svg
-from capray.plotting.curves.panels import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.reports.pages.plot_page import write_plot_page
 from capray.reports.pages.stored_answer import digest_stamp
 from capray.summaries.captions.display_names import add_display_names
+from capray.summaries.curves.panels import ALL_LOST_WRITES, Curves, Metric, build_curves
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import Variant
 from capray.sweep.notes.anomalous_trials import has_lost_writes

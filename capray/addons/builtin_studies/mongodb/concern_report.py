@@ -9,9 +9,10 @@ from capray.addons.builtin_studies.mongodb.trial_metrics import SHARES
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names, percent
 from capray.measures.readings import combine
-from capray.plotting.study_reports.trial_ranges import RangePlot, format_range, summarize_range
+from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.replica import SECOND
 from capray.summaries.headline.summary_by_database import ALL as AVAILABLE
+from capray.summaries.study_ranges import format_range, summarize_range
 from capray.sweep.study_framework.measured_vs_published import answer_from, group_by, word_answer
 from capray.sweep.study_framework.partition_options import partition_seconds
 from capray.sweep.study_framework.trial_readings import read_trial

@@ -13,7 +13,7 @@ from capray.addons.builtin_studies.mongodb.real_data import (
 from capray.addons.builtin_studies.mongodb.trial_metrics import read_metric
 from capray.addons.builtin_studies.real_comparison import compare_if_measured, explain_difference
 from capray.common.plain_data import Row
-from capray.plotting.study_reports.trial_ranges import format_range
+from capray.summaries.study_ranges import format_range
 from capray.sweep.grid import Variant
 from capray.sweep.study_framework.measured_vs_published import Answer
 

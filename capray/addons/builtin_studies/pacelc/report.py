@@ -29,15 +29,10 @@ from capray.common.plain_data import Row
 from capray.common.theme import LINES, format_count, join_names
 from capray.measures.readings import IN_SENTENCE, word
 from capray.plotting.drawing.style import COLOURS as COLOUR_RING
-from capray.plotting.drawing.style import (
-    INK,
-    MARKERS,
-    LineStyle,
-    apply_common_layout,
-    hollow_marker,
-)
+from capray.plotting.drawing.style import INK, apply_common_layout, hollow_marker
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.policies.display_names import spell_out_policy
+from capray.summaries.curves.configuration_styles import MARKERS, LineStyle
 from capray.sweep.grid import Sweep
 from capray.sweep.stats import Summary, summarize
 from capray.sweep.study_framework.measured_vs_published import (

@@ -32,13 +32,13 @@ from capray.plotting.drawing.style import (
     FAINT,
     INK,
     SHADE,
-    LineStyle,
     apply_common_layout,
     assign_line_styles,
     legend_room,
 )
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.reports.study_page import write_study
+from capray.summaries.curves.configuration_styles import LineStyle
 from capray.summaries.points.plot_series import SymlogScale
 from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import (

@@ -5,8 +5,8 @@ from statistics import fmean
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_duration, percent
-from capray.plotting.curves.sides import lacks_majority
 from capray.policies.display_names import spell_out_policy
+from capray.summaries.curves.sides import lacks_majority
 from capray.sweep.results import Results
 from capray.sweep.storage.migration import about_by_label
 from capray.sweep.study_framework.measured_vs_published import group_by

@@ -18,13 +18,9 @@ from capray.addons.builtin_studies.raft.answers import (
     rows_with_label,
 )
 from capray.common.plain_data import Row
-from capray.plotting.drawing.style import (
-    INK,
-    LineStyle,
-    apply_common_layout,
-    assign_line_styles,
-)
+from capray.plotting.drawing.style import INK, apply_common_layout, assign_line_styles
 from capray.plotting.study_reports.drawing import make_scatter, plot_against_setting
+from capray.summaries.curves.configuration_styles import LineStyle
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     PUBLICATION,

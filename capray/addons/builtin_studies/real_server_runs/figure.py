@@ -7,18 +7,11 @@ from typing import Any, NamedTuple
 import plotly.graph_objects as go
 
 from capray.common.theme import join_names
-from capray.plotting.drawing.style import (
-    FAINT,
-    INK,
-    LineStyle,
-    apply_common_layout,
-    assign_line_styles,
-)
+from capray.plotting.drawing.style import FAINT, INK, apply_common_layout, assign_line_styles
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
-from capray.plotting.study_reports.trial_ranges import (
-    BOUND_STYLES,
-    describe_trials,
-)
+from capray.plotting.study_reports.trial_ranges import BOUND_STYLES
+from capray.summaries.curves.configuration_styles import LineStyle
+from capray.summaries.study_ranges import describe_trials
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,
 )

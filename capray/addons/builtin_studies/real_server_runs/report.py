@@ -24,7 +24,7 @@ from capray.addons.builtin_studies.real_server_runs.figure import READING, figur
 from capray.addons.builtin_studies.real_server_runs.metrics import read_metric
 from capray.common.plain_data import Row
 from capray.measures.readings import combine
-from capray.plotting.study_reports.trial_ranges import Values, describe_trials, format_rounded
+from capray.summaries.study_ranges import Values, describe_trials, format_rounded
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,

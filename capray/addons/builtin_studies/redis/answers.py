@@ -12,9 +12,9 @@ from capray.addons.builtin_studies.real_comparison import compare_measurement, i
 from capray.addons.builtin_studies.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
-from capray.plotting.study_reports.trial_ranges import Values, summarize_range
 from capray.replica import SECOND
 from capray.scenario.partition_shapes import parse_groups
+from capray.summaries.study_ranges import Values, summarize_range
 from capray.sweep.grid import Sweep, Variant
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,

@@ -17,10 +17,10 @@ from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.inputs.phases import is_ok, kind_of
 from capray.measures.readings import Reading
-from capray.plotting.study_reports.trial_ranges import summarize_range
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
+from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import Sweep
 from capray.sweep.run import build_default_row
 from capray.sweep.study_framework.measured_vs_published import Answer

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from capray.common.theme import make_units_nonbreaking
-from capray.plotting.curves.axes import CurveAxis
 from capray.plotting.drawing.canvas import text_width
+from capray.summaries.curves.axes import CurveAxis
 
 LABEL_SIZE = 10.5  # The largest font size in pixels.
 LINE_SPACING = 1.3  # This is Plotly's, relative to the size of the font.

@@ -6,7 +6,7 @@ that lie too close together for a label each share one count.
 
 from collections.abc import Callable, Sequence
 
-from capray.plotting.curves.panels import CensoredPoint
+from capray.summaries.curves.panels import CensoredPoint
 
 Group = list[CensoredPoint]
 FindSpan = Callable[[Group], tuple[float, float]]

@@ -12,10 +12,7 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from capray.common.theme import make_units_nonbreaking
-from capray.plotting.curves.axes import CurveAxis, Tick
-from capray.plotting.curves.caption import common_fixed_values
-from capray.plotting.curves.categories import spread_within_categories
-from capray.plotting.curves.headings import heading_of
+from capray.plotting.curves.layout.categories import spread_within_categories
 from capray.plotting.curves.layout.category_labels import extra_label_height, width_for_level_labels
 from capray.plotting.curves.layout.curve_rows import describe_zero
 from capray.plotting.curves.layout.curve_scales import is_log_scale
@@ -27,9 +24,12 @@ from capray.plotting.curves.layout.plot_frame import (
     PlotFrame,
     wrap_axis_title,
 )
-from capray.plotting.curves.panels import Curves, Metric, Panel, label_band
-from capray.plotting.curves.zero_metrics import WITHOUT_OVERWRITES
 from capray.plotting.drawing.canvas import text_width
+from capray.summaries.curves.axes import CurveAxis, Tick
+from capray.summaries.curves.caption import common_fixed_values
+from capray.summaries.curves.headings import heading_of
+from capray.summaries.curves.panels import Curves, Metric, Panel, label_band
+from capray.summaries.curves.zero_metrics import WITHOUT_OVERWRITES
 from capray.summaries.points.applicability import overwrites_conflicting_writes
 
 SCALE_WIDTH = 46  # pixels to the left of the first column

@@ -15,8 +15,6 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import LINES
-from capray.plotting.curves.axes import DURATION, NODES, CurveAxis, Tick
-from capray.plotting.curves.headings import heading_of
 from capray.plotting.curves.layout.category_labels import extra_label_height, width_for_level_labels
 from capray.plotting.curves.layout.curve_scales import (
     axis_range,
@@ -33,7 +31,12 @@ from capray.plotting.curves.layout.plot_frame import (
     trial_legend,
     wrap_axis_title,
 )
-from capray.plotting.curves.panels import (
+from capray.plotting.drawing.canvas import text_width, wrap_evenly
+from capray.policies.profiles import registered_profile
+from capray.summaries.curves.axes import DURATION, NODES, CurveAxis, Tick
+from capray.summaries.curves.configuration_styles import LineStyle
+from capray.summaries.curves.headings import heading_of
+from capray.summaries.curves.panels import (
     AVAILABILITY,
     CONVERGENCE,
     MAJORITY,
@@ -46,10 +49,7 @@ from capray.plotting.curves.panels import (
     Panel,
     label_band,
 )
-from capray.plotting.curves.zero_metrics import WITHOUT_OVERWRITES
-from capray.plotting.drawing.canvas import text_width, wrap_evenly
-from capray.plotting.drawing.style import LineStyle
-from capray.policies.profiles import registered_profile
+from capray.summaries.curves.zero_metrics import WITHOUT_OVERWRITES
 from capray.summaries.points.applicability import overwrites_conflicting_writes, stale_reads_apply
 
 NAMES_BESIDE_FROM = 640  # The least width in pixels that has room for a column of names.

@@ -3,8 +3,8 @@
 import math
 from collections.abc import Iterable, Sequence
 
-from capray.plotting.curves.axes import CurveAxis, Tick
-from capray.plotting.curves.panels import Metric, Panel
+from capray.summaries.curves.axes import CurveAxis, Tick
+from capray.summaries.curves.panels import Metric, Panel
 from capray.summaries.points.plot_series import Estimate
 
 LOG_FROM = 100  # A vertical axis gets a log scale if its values span this factor.

@@ -6,8 +6,8 @@ The band replaces the line's error bars, in both the SVG and the Plotly figure.
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 
-from capray.plotting.curves.axes import Tick
-from capray.plotting.curves.panels import CurvePoint, Metric
+from capray.summaries.curves.axes import Tick
+from capray.summaries.curves.panels import CurvePoint, Metric
 
 BAND_OPACITY = 0.2
 Corner = tuple[float, float]

@@ -8,8 +8,8 @@ from itertools import count
 from typing import NamedTuple
 
 from capray.measures.readings import Kind
-from capray.plotting.curves.caption import BOUND_ARROWS
 from capray.plotting.drawing.canvas import text_width
+from capray.summaries.curves.caption import BOUND_ARROWS
 
 NOTE_SIZE = 9  # pixels
 ARROW_SIZE = 15

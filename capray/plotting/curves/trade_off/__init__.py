@@ -1,1 +1,1 @@
-"""The curves with one metric against another. Start with `metric_paths.py`."""
+"""Draw one metric against another. Start with `path_layout.py`."""

@@ -13,8 +13,6 @@ from collections.abc import Iterator, Sequence
 from itertools import count, groupby, pairwise
 from typing import NamedTuple
 
-from capray.plotting.curves.axes import Tick
-from capray.plotting.curves.headings import heading_of
 from capray.plotting.curves.layout.curve_scales import is_log_scale, value_ticks_for
 from capray.plotting.curves.layout.plot_frame import (
     BOUND_MARKER,
@@ -22,8 +20,6 @@ from capray.plotting.curves.layout.plot_frame import (
     format_point,
 )
 from capray.plotting.curves.layout.point_notes import turn_sideways
-from capray.plotting.curves.panels import CurveLine, CurvePoint, Panel, label_band
-from capray.plotting.curves.trade_off.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
 from capray.plotting.drawing.canvas import text_width, wrap_evenly
 from capray.plotting.drawing.label_placement import (
     Box,
@@ -31,7 +27,11 @@ from capray.plotting.drawing.label_placement import (
     box_around,
     place_label,
 )
-from capray.plotting.drawing.style import format_trial_coverage
+from capray.summaries.curves.axes import Tick
+from capray.summaries.curves.headings import heading_of
+from capray.summaries.curves.metric_paths import NEVER, NO_VALUE, MetricPaths, find_bands
+from capray.summaries.curves.panels import CurveLine, CurvePoint, Panel, label_band
+from capray.summaries.points.estimate_text import format_trial_coverage
 from capray.summaries.points.plot_series import describe_missing
 
 Pixel = tuple[float, float]

@@ -4,7 +4,6 @@ import math
 from html import escape
 
 from capray.plotting.curves.layout.plot_frame import MARGIN, Pen
-from capray.plotting.curves.trade_off.metric_paths import MetricPaths
 from capray.plotting.curves.trade_off.path_layout import (
     NAME_SIZE,
     NOTE_SIZE,
@@ -14,6 +13,7 @@ from capray.plotting.curves.trade_off.path_layout import (
 )
 from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 from capray.plotting.drawing.label_placement import LINE
+from capray.summaries.curves.metric_paths import MetricPaths
 
 LEFT = 50  # pixels for the ticks of a vertical axis
 LEAST_CELL, LEAST_CELL_FOR_SHORT_NAMES = 330, 220  # The least width of a plot with its axes.

@@ -9,7 +9,6 @@ from html import escape
 
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
-from capray.plotting.curves.panels import Curves, build_curves, measured_metric
 from capray.reports.pages.curves_html import curves_in_report
 from capray.reports.pages.html import collapsible_section, embed_json
 from capray.reports.pages.report_sections.labels_and_captions import (
@@ -17,6 +16,7 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     is_measured,
     select_measure_columns,
 )
+from capray.summaries.curves.panels import Curves, build_curves, measured_metric
 from capray.sweep.storage.manifest import Manifest
 
 FIGURE_BYTES = 10_000_000  # The limit for all figures before compression, which saves about 90%.

@@ -6,13 +6,13 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.plotting.curves.curves_svg import NARROW
 from capray.plotting.drawing.canvas import PAGE, render_responsive
-from capray.plotting.over_time.time_caption import describe_time_curves
-from capray.plotting.over_time.time_curves import TIME_TITLE, TimeCurves, build_stored_time_curves
 from capray.plotting.over_time.time_plotly import plot_time_curves
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.reports.pages.curves_html import DESKTOP, OWN_PAGE, plot_or_drawing, with_caption
 from capray.reports.pages.html import EMBEDDED, embed_json, folded_notes
 from capray.reports.pages.plotted_values import fold_time_values
+from capray.summaries.over_time.time_caption import describe_time_curves
+from capray.summaries.over_time.time_curves import TIME_TITLE, TimeCurves, build_stored_time_curves
 
 ANCHOR = "time-curves"
 

@@ -14,7 +14,6 @@ from capray.common.theme import format_count
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.readings import explain_bounds, mark_bound
-from capray.plotting.drawing.style import format_estimate_briefly, format_trial_coverage
 from capray.reports.pages.report_sections.labels_and_captions import (
     MeasureColumn,
     definition_of,
@@ -32,6 +31,7 @@ from capray.summaries.headline.summary_by_database import (
     list_linearizability_verdicts,
 )
 from capray.summaries.points.applicability import is_loss_measurable, stale_reads_apply
+from capray.summaries.points.estimate_text import format_estimate_briefly, format_trial_coverage
 from capray.summaries.points.plot_series import best_estimate, count_missing, read_point
 
 SEEN = (  # the main metrics, which are shown if they were measured

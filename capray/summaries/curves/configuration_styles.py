@@ -7,9 +7,9 @@ configurations of one product share a colour where the palette is too small to s
 """
 
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from capray.common.theme import LINES
-from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
 from capray.policies.profiles import registered_profile
 
 CORE_LABELS = (  # the configurations of the nine-database sweep that get their preferred styles first
@@ -26,7 +26,20 @@ COLOURS = {**LINES, "black": GREY, "wine": WINE, "indigo": INDIGO}
 PALETTE = tuple(COLOURS.values())
 # Each of these colours is too close to another to share a panel with it.
 SIMILAR_COLOURS = {COLOURS["teal"]: COLOURS["green"], COLOURS["purple"]: WINE}
+MARKERS = (
+    *("circle", "square", "diamond", "triangle-up", "triangle-down", "pentagon"),
+    *("star", "hexagram", "cross", "x", "bowtie", "hourglass"),
+)
+DASHES = ("solid", "dash", "dot", "dashdot", "longdash")
 OVERLAY_DASHES = (*DASHES, "longdashdot")
+
+
+class LineStyle(NamedTuple):
+    """The colour, marker and dash that distinguish a line in a plot."""
+
+    colour: str
+    marker: str
+    dash: str
 
 
 def preferred_styles(policy: str) -> dict[str, LineStyle]:

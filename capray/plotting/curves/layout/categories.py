@@ -6,8 +6,8 @@ therefore use the panels as `panels.py` built them.
 
 from collections.abc import Callable, Mapping, Sequence
 
-from capray.plotting.curves.axes import CONFIGURATION, Tick
-from capray.plotting.curves.panels import CensoredPoint, CurvePoint, Curves, Panel
+from capray.summaries.curves.axes import CONFIGURATION, Tick
+from capray.summaries.curves.panels import CensoredPoint, CurvePoint, Curves, Panel
 from capray.summaries.points.curve_dimensions import find_dimensions
 
 WIDEST_STEP = 0.18  # The distance between the points of one category, relative to its width.

@@ -9,28 +9,28 @@ from typing import TYPE_CHECKING
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, join_names
-from capray.plotting.curves.absent_anomalies import describe_absent_anomaly
-from capray.plotting.curves.axes import (
+from capray.record.stored_records import is_real
+from capray.summaries.curves.absent_anomalies import describe_absent_anomaly
+from capray.summaries.curves.axes import (
     CurveAxis,
     distinct_trials,
     line_label,
     name_own_configurations,
     own_line_label,
 )
-from capray.plotting.curves.caption import (
+from capray.summaries.curves.caption import (
     CurvesCaption,
     describe_curves,
     describe_omitted_points,
     describe_unknown_loss,
     merge_captions,
 )
-from capray.plotting.curves.sides import (
+from capray.summaries.curves.sides import (
     column_of_all_clients,
     explain_missing_sides,
     lacks_majority,
     mixes_even_and_uneven_splits,
 )
-from capray.record.stored_records import is_real
 from capray.summaries.points.applicability import (
     overwrites_conflicting_writes,
 )
@@ -39,7 +39,7 @@ from capray.summaries.points.times_after_heal import warn_of_jumps
 from capray.sweep.storage.manifest import Manifest
 
 if TYPE_CHECKING:
-    from capray.plotting.curves.panels import Metric, Panel
+    from capray.summaries.curves.panels import Metric, Panel
 
 # For each availability, the column with the part of it that succeeded only after the heal.
 WAITED_FOR_HEAL = {

@@ -18,8 +18,8 @@ from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.measures.inputs.phases import Span
 from capray.measures.measure import WINDOW_COUNTS
-from capray.plotting.over_time.time_sides import name_common_sides, sort_sides, translate_sides
 from capray.replica import SECOND
+from capray.summaries.over_time.time_sides import name_common_sides, sort_sides, translate_sides
 from capray.summaries.points.plot_series import names_by_label
 from capray.sweep.running.window_counts import Kind, TrialCounts, parse_counts, window_starts
 from capray.sweep.storage.compact_rows import CompactRow

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
-from capray.plotting.curves.panels import STALE_READS, Curves, Metric, Panel
+from capray.summaries.curves.panels import STALE_READS, Curves, Metric, Panel
 from capray.summaries.points.applicability import (
     is_loss_measurable,
     overwrites_conflicting_writes,

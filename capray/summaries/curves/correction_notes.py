@@ -3,21 +3,15 @@
 A correction is a fix to a model or a metric that was made after the results were stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
-from html import escape
-from typing import TYPE_CHECKING
 
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.errors import warn_input
+from capray.summaries.curves.panels import Curves
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.validity.pending_corrections import find_pending_corrections
-
-if TYPE_CHECKING:
-    from capray.plotting.curves.panels import Curves
 
 ShownResult = tuple[Iterable[Row], Manifest]
 
@@ -46,12 +40,6 @@ def describe_pending_corrections(
     cause = "a later correction" if count == 1 else f"{count} later corrections, such as one"
     subject = join_first_names(list(subjects)) if subjects else "a model"
     return f"Values from capray {versions} may be outdated by {cause} of {subject}: {rule}"
-
-
-def correction_paragraph(rows: Iterable[Row], manifest: Manifest) -> str:
-    """Return the HTML line that opens a report whose values may be outdated, or else ""."""
-    line = describe_pending_corrections([(rows, manifest)])
-    return line and f"<p id=corrections>{escape(line)}</p>"
 
 
 def note_corrections(curves: Curves, results: Iterable[ShownResult]) -> Curves:

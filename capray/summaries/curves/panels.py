@@ -29,7 +29,8 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import unit_of
 from capray.measures.measure import parse_column
 from capray.measures.readings import Kind, combine, read, word
-from capray.plotting.curves.axes import (
+from capray.record.stored_records import is_real
+from capray.summaries.curves.axes import (
     DURATION,
     NODES,
     CurveAxis,
@@ -41,22 +42,23 @@ from capray.plotting.curves.axes import (
     own_line_label,
     point_of,
 )
-from capray.plotting.curves.caption import (
+from capray.summaries.curves.caption import (
     BOUND_ARROWS,
     describe_missing_values,
     name_real_servers,
     warn_of_other_scenarios,
 )
-from capray.plotting.curves.caption_notes import write_caption
-from capray.plotting.curves.setting_marks import find_axis_marks
-from capray.plotting.curves.sides import cover_all_clients, mixes_even_and_uneven_splits
-from capray.plotting.drawing.configuration_styles import (
+from capray.summaries.curves.caption_notes import write_caption
+from capray.summaries.curves.configuration_styles import (
+    DASHES,
+    MARKERS,
     PALETTE,
+    LineStyle,
     assign_configuration_styles,
     make_distinguishable,
 )
-from capray.plotting.drawing.style import DASHES, MARKERS, LineStyle
-from capray.record.stored_records import is_real
+from capray.summaries.curves.setting_marks import find_axis_marks
+from capray.summaries.curves.sides import cover_all_clients, mixes_even_and_uneven_splits
 from capray.summaries.points.applicability import has_remote_clients, is_loss_measurable
 from capray.summaries.points.curve_dimensions import RESULT, result_name
 from capray.summaries.points.curve_points import PointSummary, summarize_point

@@ -14,14 +14,14 @@ from capray.common.plain_data import Row
 from capray.errors import invalid_value
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
-from capray.plotting.curves.axes import (
+from capray.summaries.curves.axes import (
     CONFIGURATION,
     DURATION,
     Tick,
     line_label,
     name_own_configurations,
 )
-from capray.plotting.curves.panels import (
+from capray.summaries.curves.panels import (
     MOST_OVERLAID,
     STALE_READS,
     Curves,

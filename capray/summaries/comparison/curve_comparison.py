@@ -8,24 +8,6 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of, phase_of
 from capray.measures.readings import read, timed_metric_of
-from capray.plotting.curves.axes import (
-    arrange_trials,
-    name_own_configurations,
-    own_line_label,
-    point_of,
-)
-from capray.plotting.curves.caption import LINEARIZABLE_TRIALS
-from capray.plotting.curves.correction_notes import note_corrections
-from capray.plotting.curves.headings import title_for
-from capray.plotting.curves.panels import (
-    MOST_OVERLAID,
-    Curves,
-    Metric,
-    build_curves,
-    metric_for,
-    with_all_clients,
-)
-from capray.plotting.curves.several_results import PlottedResult, combine_results
 from capray.record.stored_records import is_real
 from capray.summaries.comparison.change_size import is_decided
 from capray.summaries.comparison.comparison_table import (
@@ -33,6 +15,24 @@ from capray.summaries.comparison.comparison_table import (
     ComparedValue,
     list_compared_values,
 )
+from capray.summaries.curves.axes import (
+    arrange_trials,
+    name_own_configurations,
+    own_line_label,
+    point_of,
+)
+from capray.summaries.curves.caption import LINEARIZABLE_TRIALS
+from capray.summaries.curves.correction_notes import note_corrections
+from capray.summaries.curves.headings import title_for
+from capray.summaries.curves.panels import (
+    MOST_OVERLAID,
+    Curves,
+    Metric,
+    build_curves,
+    metric_for,
+    with_all_clients,
+)
+from capray.summaries.curves.several_results import PlottedResult, combine_results
 from capray.summaries.points.curve_dimensions import result_name
 from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.metric_titles import join_titles

@@ -15,10 +15,10 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
-from capray.plotting.curves.axes import line_label, name_own_configurations, own_line_label
-from capray.plotting.curves.panels import build_lines
-from capray.plotting.curves.result_names import contrast_results, name_directories
 from capray.summaries.captions.display_names import add_display_names, variants_of
+from capray.summaries.curves.axes import line_label, name_own_configurations, own_line_label
+from capray.summaries.curves.panels import build_lines
+from capray.summaries.curves.result_names import contrast_results, name_directories
 from capray.summaries.points.curve_dimensions import RESULT, ResultTag
 from capray.summaries.points.plot_series import LINE_NAME, normalize_rows, sort_rows
 from capray.sweep.storage.manifest import Manifest

@@ -7,7 +7,7 @@ without its caption.
 from collections.abc import Sequence
 
 from capray.measures.measure import definition_of, phase_of
-from capray.plotting.curves.panels import AVAILABILITY, MINORITY, STALE_READS, TITLE, Metric, Panel
+from capray.summaries.curves.panels import AVAILABILITY, MINORITY, STALE_READS, TITLE, Metric, Panel
 from capray.summaries.points.metric_titles import join_titles
 
 WHOLE_TRIAL = ", whole trial"

@@ -10,16 +10,16 @@ from typing import NamedTuple
 from capray.common.theme import format_count, name_or_count_configurations
 from capray.errors import warn_input
 from capray.measures.measure import WINDOW_COUNTS
-from capray.plotting.curves.caption import (
+from capray.replica import SECOND
+from capray.summaries.captions.conditions import describe_conditions
+from capray.summaries.curves.caption import (
     describe_real_servers,
     describe_workload,
     warn_of_other_scenarios,
 )
-from capray.plotting.curves.correction_notes import ShownResult, describe_pending_corrections
-from capray.plotting.over_time.time_curves import Overlap, TimeCurves, has_counts
-from capray.replica import SECOND
-from capray.summaries.captions.conditions import describe_conditions
+from capray.summaries.curves.correction_notes import ShownResult, describe_pending_corrections
 from capray.summaries.headline.sentences import format_partition_duration
+from capray.summaries.over_time.time_curves import Overlap, TimeCurves, has_counts
 from capray.summaries.points.plot_series import BROKE
 
 MOST_NAMED = 4  # More configurations than this are only counted.

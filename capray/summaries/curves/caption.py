@@ -11,13 +11,13 @@ from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.readings import GROWTH_MARK, UPPER_BOUND_MARK, Kind, explain_bounds
-from capray.plotting.curves.axes import CurveAxis, distinct_trials, line_label, point_of
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.conditions import describe_conditions
 from capray.summaries.captions.unsettled_trials import (
     describe_unsettled_trials,
     may_hide_first_loss,
 )
+from capray.summaries.curves.axes import CurveAxis, distinct_trials, line_label, point_of
 from capray.summaries.points.curve_dimensions import RESULT, find_dimensions
 from capray.summaries.points.metric_titles import title_of
 from capray.summaries.points.plot_series import (

@@ -8,7 +8,7 @@ those sides, the availability of all clients is added to them.
 from collections.abc import Iterable, Sequence
 
 from capray.common.plain_data import Row
-from capray.plotting.curves.axes import CurveAxis, line_label
+from capray.summaries.curves.axes import CurveAxis, line_label
 from capray.summaries.points.partition_sides import SIDES, measured_sides
 
 
