@@ -6,7 +6,7 @@ definitions of the metrics.
 
 import html
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
