@@ -18,6 +18,7 @@ from capray.sweep.run import build_default_row
 
 pytestmark = pytest.mark.extended
 
+HANDWRITTEN_REFERENCE = {"reference/old-names.md"}
 ANEW = "run: python docs/generate.py"
 MARKED = [(page, *found) for page in MARKED_PAGES for found in BETWEEN.findall(page.read_text())]
 
@@ -55,7 +56,7 @@ def test_the_copied_figures_equal_the_stored_results() -> None:
 
 def test_generated_reference_pages_are_up_to_date() -> None:
     stored = {str(path.relative_to(DOCS)): path for path in (DOCS / "reference").rglob("*.md")}
-    assert stored.keys() == reference_pages().keys(), ANEW
+    assert stored.keys() - HANDWRITTEN_REFERENCE == reference_pages().keys(), ANEW
     for name, text in reference_pages().items():
         assert stored[name].read_text() == text, f"{name}: {ANEW}"
 
