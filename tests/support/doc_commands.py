@@ -87,9 +87,6 @@ def prepare_folder_like_a_clone(page: Path, folder: Path) -> None:
             shutil.copy(experiment, folder / "experiments")
     if page == PAGES[0]:  # The README checks these stored results.
         shutil.copytree(ROOT / "results/ci-cap-tradeoff", folder / "results/ci-cap-tradeoff")
-    if page.name == "validation.md":  # This page runs a stored sweep file on real servers.
-        stored = "results/real/cassandra-latency"
-        shutil.copytree(ROOT / stored, folder / stored)
     files = SHARED_FILES | {block.file: block.text for block in code_blocks(page) if block.file}
     for name, text in files.items():
         if "/" not in name:  # The others are excerpts from tests/sample_database.
