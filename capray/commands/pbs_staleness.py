@@ -25,7 +25,7 @@ from capray.commands.support.scripts.experiment_script_cli import (
 )
 from capray.commands.support.scripts.script_axes import FIXED_BY_REPORT, refuse_changes
 from capray.commands.support.sweeps.sweep_directory import SweepRequest, choose_directory
-from capray.commands.sweep_progress_and_report import Progress, print_plot_path
+from capray.commands.sweep_progress_and_report import TerminalProgress, print_plot_path
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.reports.study_page import as_plain_text, write_main_figure
 from capray.sweep.results import Results
@@ -67,7 +67,7 @@ def _run_batches(description: str) -> None:
     study, directory = place_study(study, SweepRequest(given.engine, given.out, is_stock=plain))
     if given.check_stored:
         sys.exit(check_stored_batches(study, directory, config, given.json, given.fresh))
-    progress = Progress()
+    progress = TerminalProgress()
     where = (given.engine, given.address)
     try:
         digest, rows = run_study(

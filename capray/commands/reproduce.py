@@ -32,8 +32,10 @@ from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.stored_records import is_real
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
-from capray.sweep.run import build_sweep_manifest, rerun_row, run_sweep
+from capray.sweep.run import run_sweep
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
+from capray.sweep.running.trial_rows import rerun_row
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.old_sweeps import (
     keep_stored_fixed_seed_count,
@@ -377,12 +379,12 @@ def rerun(
 @contextmanager
 def _run_in_temporary_directory(sweep: Sweep, where: EngineConfig) -> Iterator[LazyRows]:
     """Run a sweep, provide its rows, and then delete its results."""
-    from capray.commands.sweep_progress_and_report import Progress
+    from capray.commands.sweep_progress_and_report import TerminalProgress
 
     with tempfile.TemporaryDirectory() as folder:
-        with closing(Progress()) as progress, temporary_results():
-            _, rows = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
-        yield rows
+        with closing(TerminalProgress()) as progress, temporary_results():
+            results = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
+        yield results.ordered()
 
 
 def _rerun_single_trial(manifest: Manifest, engine: str, address: str | None) -> Row:

@@ -12,7 +12,7 @@ from typing import Any
 class AddonHook(Enum):
     """A function or class of an add-on that the core calls."""
 
-    REAL_ENGINE = "capray.addons.real_servers.engine:RealEngine"
+    REAL_ENGINE = "capray.addons.real_servers.sweep_engine:RealSweepEngine"
     REAL_RELEASE = "capray.addons.real_servers.installation:with_installed_release"
     REAL_SCENARIO = "capray.addons.real_servers.comparison:scenario_as_real_trial_began"
     LESSON = "capray.addons.play.report_sections:render_lesson"

@@ -73,7 +73,7 @@ from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.storage.rows import results_directory
 
 REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
-ResultsSource = str | Path | Results | Iterable[Row] | tuple[str, LazyRows]
+ResultsSource = str | Path | Results | Iterable[Row]
 PlotSource = ResultsSource | Iterable[ResultsSource] | Mapping[str, ResultsSource]
 
 
@@ -269,7 +269,7 @@ def plot_curves(
     they fit into one panel or if `overlay` is true, and otherwise get a panel each.
 
     Args:
-        results: A results directory, a `Results` object, or what `run_sweep` returns. To compare
+        results: A results directory or a `Results` object. To compare
             results, pass a list of them, or a mapping from their names in the legend to them.
         path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
             `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
@@ -512,7 +512,7 @@ def _list_results(results: Any) -> list[tuple[str, ResultsSource]]:
         if not all(names) or len(set(names)) < len(names):
             raise invalid_value("results", list(results), "a different name for each result")
         return list(zip(names, results.values()))
-    if not isinstance(results, list | tuple) or is_from_run_sweep(results):
+    if not isinstance(results, list | tuple):
         return []
     return [] if any(isinstance(it, dict) for it in results) else [("", it) for it in results]
 
@@ -574,19 +574,11 @@ def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
         ) from None
 
 
-def is_from_run_sweep(results: object) -> bool:
-    """Return whether `results` is the (digest, rows) tuple that `run_sweep` returns."""
-    match results:
-        case tuple([str(), LazyRows()]):
-            return True
-    return False
-
-
 def _directory_of(results: Any) -> Path | None:
     """Return the directory of the results, or None for rows without a directory."""
     if isinstance(results, Results):
         return results.path
-    if is_from_run_sweep(results) or isinstance(results, str | Path | LazyRows):
+    if isinstance(results, str | Path | LazyRows):
         return results_directory(results, "results")
     return None
 

@@ -23,7 +23,7 @@ from capray.plotting.over_time.time_plotly import plot_time_curves
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
-from capray.reports.curves_file import as_list, is_from_run_sweep, require_figure_format
+from capray.reports.curves_file import as_list, require_figure_format
 from capray.reports.export.files import (
     PictureFormat,
     apply_picture_format,
@@ -201,7 +201,7 @@ def plot_over_time(
     apply.
 
     Args:
-        records: A results directory, a `Results` object or what `run_sweep` returns. With a list
+        records: A results directory or a `Results` object. With a list
             such as `[simulated, real]`, the real trials of the same label, size and duration are
             drawn as markers over the simulated lines. Records are passed as a dictionary, which has
             a name for each line with the record of one trial or the records of several seeds.
@@ -329,7 +329,7 @@ def _open_results(given: Any) -> tuple[_PlottedTrials, list[_PlottedTrials]]:
     The others are drawn as markers. Raises InputError unless `given` is a single result, or one
     simulated result together with results from real servers.
     """
-    is_several = isinstance(given, list | tuple) and given and not is_from_run_sweep(given)
+    is_several = isinstance(given, list | tuple) and given
     try:
         directories = [
             results_directory(it, "records") for it in (given if is_several else [given])

@@ -41,8 +41,8 @@ from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import variant_display_names
 from capray.sweep.results import LazyRows, Results, repair_tables, require_coordinate_columns
-from capray.sweep.run import message_trace_window
 from capray.sweep.running.trial_replay import replay, scenario_of_row
+from capray.sweep.running.trial_rows import message_trace_window
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.study_framework.measured_vs_published import as_csv
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from capray.reports.export.files import PictureFormat
     from capray.summaries.curves.panels import Curves
 
-ResultsLike = str | Path | Results | LazyRows | tuple[str, LazyRows]
+ResultsLike = str | Path | Results | LazyRows
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial
 PLOT = "plot"  # the name under which the figure of a script's plot.html is exported
 FEW = 16  # the most configurations for which a study's report shows individual trials
@@ -179,7 +179,7 @@ def save_figures(
     in the directory.
 
     Args:
-        directory: A results directory, a `Results` object or what `run_sweep` returns.
+        directory: A results directory or a `Results` object.
         formats: Any of `svg`, `pdf` and `png`. Without a format, only the CSV files are written.
             The line plots of the metrics and the bar chart of request outcomes can be written as
             SVG without further packages. All other images need capray's optional extra `png`. A
@@ -402,7 +402,7 @@ def write_report(
     """Render the HTML report of a results directory, as `capray report` does.
 
     Args:
-        directory: A results directory, a `Results` object or what `run_sweep` returns.
+        directory: A results directory or a `Results` object.
         known: A cache of trial records, keyed by each record's hash. A cached trial does not have
             to be simulated again to draw its timeline.
         ended: A function that blocks until a running sweep has written its final manifest.json.

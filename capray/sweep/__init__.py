@@ -5,7 +5,7 @@ results directory, `compare.py` compares two of them, `stats.py` computes the co
 and `user_measures.py` loads custom metrics. The folders have the steps of these six modules:
 
 - `specification/` has the axes, the selection of configurations and the limits on a sweep's size.
-- `running/` has the choice of seeds, the estimate of the cost, the progress line and replays.
+- `running/` has a sweep's stages, its engine, its rows, its progress and the estimate of its cost.
 - `storage/` has the files of a results directory, their import and export, and the migration of
   earlier releases' results.
 - `validity/` decides whether a stored trial may be reused, and which correction can explain a

@@ -379,8 +379,8 @@ def _as_thresholds(given: float | Mapping[str, float] | Thresholds | None) -> Th
 
 @spell_options_as({"--pair": "pairs"})
 def compare_results(
-    first: str | Path | Results | LazyRows | tuple[str, LazyRows],
-    second: str | Path | Results | LazyRows | tuple[str, LazyRows],
+    first: str | Path | Results | LazyRows,
+    second: str | Path | Results | LazyRows,
     metrics: Sequence[str] = (),
     threshold: float | Mapping[str, float] | Thresholds | None = None,
     pairs: Mapping[str, str] | None = None,
@@ -388,7 +388,7 @@ def compare_results(
     """Compare two results directories at every point that they share, as `capray compare` does.
 
     Args:
-        first: The baseline, as a directory, a `Results` object or what `run_sweep` returns.
+        first: The baseline, as a directory or a `Results` object.
         second: The results to compare with the baseline.
         metrics: The metrics to compare. By default, these are the most common metrics, all
             counts of anomalies and the custom metrics.

@@ -28,7 +28,7 @@ def draw_kafka_outcomes() -> None:
     """Run `capray experiment kafka`, and draw the outcomes of 100 messages into docs/images/."""
     _, sweep, _ = parse_request("kafka", [])
     with TemporaryDirectory() as folder:
-        rows = list(run_sweep(sweep, folder, engine="local")[1])
+        rows = list(run_sweep(sweep, folder, engine="local").ordered())
     for name, svg in render_svg_versions(
         "kafka", lambda *style: import_study_module("kafka").REPORT.draw_outcomes_svg(rows, *style)
     ).items():

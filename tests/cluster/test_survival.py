@@ -128,7 +128,7 @@ def machines() -> Iterator[Machines]:
 
 @pytest.fixture(scope="module")
 def undisturbed(tmp_path_factory: pytest.TempPathFactory) -> str:
-    return run_sweep(SWEEP, tmp_path_factory.mktemp("local") / "a", "local")[0]
+    return run_sweep(SWEEP, tmp_path_factory.mktemp("local") / "a", "local").digest()
 
 
 def actors() -> dict[str, str]:
@@ -155,7 +155,7 @@ def test_fleets_spread_over_machines_and_node_actors_follow_the_placement_option
     machines: Machines, undisturbed: str, tmp_path: Path, placement: str
 ) -> None:
     seen: dict[str, str] = {}
-    digest, rows = run_sweep(
+    finished = run_sweep(
         SWEEP,
         tmp_path / "a",
         "actors",
@@ -163,6 +163,7 @@ def test_fleets_spread_over_machines_and_node_actors_follow_the_placement_option
         placement=placement,
         progress=lambda *_: seen.update(actors()),
     )
+    digest, rows = finished.digest(), finished.ordered()
     assert digest == undisturbed and len(rows) == 48
     first, second = (
         {role(name): machine for name, machine in seen.items() if f" fleet {i}" in name}
@@ -248,14 +249,16 @@ def test_killing_random_worker_processes_does_not_change_the_digest(
         killer = Killer(machines, directory, KILLS // 2 - len(killed), turn)
         killer.start()
         try:
-            digest, rows = run_sweep(SWEEP, directory, engine, in_flight=8, fleets=2)
+            finished = run_sweep(SWEEP, directory, engine, in_flight=8, fleets=2)
+            digest, rows = finished.digest(), finished.ordered()
         except TrialsFailed as why:
             # one trial's process was the victim each time, by chance: it is set aside, and tried
             # again when the sweep goes on
             assert "the process that ran it died 3 times" in str(why)
             killer.over.set()
             killer.join()
-            digest, rows = run_sweep(SWEEP, directory, engine, in_flight=8, fleets=2)
+            finished = run_sweep(SWEEP, directory, engine, in_flight=8, fleets=2)
+            digest, rows = finished.digest(), finished.ordered()
         finally:
             killer.over.set()
             killer.join()
@@ -345,7 +348,7 @@ def test_killing_drivers_and_machines_does_not_change_the_digest(
     (tmp_path / "survival.toml").write_text(TOML)
     expected = run_sweep(
         sweep_from_dict(tomllib.loads(TOML), "survival"), tmp_path / "local", "local"
-    )[0]
+    ).digest()
     kills = {"driver killed": 0, "interrupted": 0, "machine killed": 0, "process killed": 0}
     turn = 0
     # A faster machine fits fewer kills into one sweep. The two placements share `KILLS`.
@@ -365,7 +368,7 @@ def test_dead_ray_head_is_reported_and_the_sweep_can_resume_locally(tmp_path: Pa
         sweep_from_dict(tomllib.loads((tmp_path / "survival.toml").read_text()), "survival"),
         tmp_path / "local",
         "local",
-    )[0]
+    ).digest()
     cluster = start_head(200_000_000)
     cluster.add_node(num_cpus=2, object_store_memory=200_000_000)
     arguments = [

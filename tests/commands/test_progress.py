@@ -10,11 +10,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from capray.commands.sweep_progress_and_report import Progress, point_table
+from capray.commands.sweep_progress_and_report import TerminalProgress, point_table
 from capray.common.this_machine import WIPE
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.run import run_sweep
-from capray.sweep.running.progress import ProgressLine, format_time_left
+from capray.sweep.running.progress import Progress, ProgressLine, format_time_left
 from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
 
 ROWS = [
@@ -30,10 +30,10 @@ def test_progress_lines_show_trial_count_cpus_time_left_and_failures(monkeypatch
     monkeypatch.setattr(
         "capray.commands.sweep_progress_and_report.time.monotonic", lambda: float(next(clock))
     )
-    progress = Progress()
+    progress = TerminalProgress()
     progress.cluster_status = "3/4 CPUs in use"
     for row in ROWS:
-        progress(*row)
+        progress.show(Progress(*row))
     progress.close()
     out, err = capsys.readouterr()
     lines = err.splitlines()
@@ -54,14 +54,14 @@ def test_the_wait_before_the_first_result_is_shown_but_does_not_count_for_the_ti
 ):
     now = 100.0
     monkeypatch.setattr("capray.commands.sweep_progress_and_report.time.monotonic", lambda: now)
-    progress = Progress()
-    progress(0, 4, 0, None)
+    progress = TerminalProgress()
+    progress.show(Progress(0, 4, 0, None))
     now = 500.0
     progress.show_status("waiting for a free CPU")
     progress.show_status("1/1 CPUs in use")
-    progress(1, 4, 0, {})
+    progress.show(Progress(1, 4, 0, {}))
     now = 520.0
-    progress(2, 4, 0, {})
+    progress.show(Progress(2, 4, 0, {}))
     assert capsys.readouterr().err.splitlines()[1:] == [
         "0/4 trials, waiting for a free CPU",
         "2/4 trials, 40 s left, 1/1 CPUs in use",
@@ -74,17 +74,17 @@ def test_the_time_left_counts_a_large_cluster_for_more_than_a_small_one(monkeypa
         "capray.sweep.running.progress.time", SimpleNamespace(monotonic=lambda: now)
     )
     lines = []
-    line = ProgressLine(lines.append)
 
-    def spend_a_second_on_each_node(done, total, messages, newest, failed):
-        nonlocal now
-        now += newest["nodes"] if newest else 0
-        line(done, total, messages, newest, failed)
+    class Line(ProgressLine):
+        def show(self, progress):
+            nonlocal now
+            now += progress.newest["nodes"] if progress.newest else 0
+            super().show(progress)
 
     grid = Grid(nodes=(1, 2, 3, 12), durations=("0s",))
     variant = Variant(label="register", policy="abd")
     sweep = Sweep(name="s", variants=(variant,), grids=(grid,), seeds=1, at_us=1000, after_us=1000)
-    run_sweep(sweep, tmp_path, engine="local", progress=spend_a_second_on_each_node)
+    run_sweep(sweep, tmp_path, engine="local", progress=Line(lines.append))
     assert "2/4 trials, 15 s left" in lines[2]
     assert "3/4 trials, 12 s left" in lines[3]
 
@@ -95,18 +95,18 @@ def test_the_time_left_follows_what_the_first_seed_of_each_point_has_cost(monkey
         "capray.sweep.running.progress.time", SimpleNamespace(monotonic=lambda: now)
     )
     said = []
-    line = ProgressLine(lambda text: said.append((now, text)))
 
-    def spend_a_second_on_each_millisecond(done, total, messages, newest, failed):
-        nonlocal now
-        now += 1000 * estimate_cpu_s_from_counts(newest) if newest else 0
-        line(done, total, messages, newest, failed)
+    class Line(ProgressLine):
+        def show(self, progress):
+            nonlocal now
+            now += 1000 * estimate_cpu_s_from_counts(progress.newest) if progress.newest else 0
+            super().show(progress)
 
     # Every request goes to every node, so the cost grows faster than the scenarios suggest.
     grid = Grid(nodes=(3, 12), durations=("0s",))
     variant = Variant(label="register", policy="abd")
     sweep = Sweep(name="s", variants=(variant,), grids=(grid,), seeds=3, at_us=1000, after_us=1000)
-    run_sweep(sweep, tmp_path, engine="local", progress=spend_a_second_on_each_millisecond)
+    run_sweep(sweep, tmp_path, engine="local", progress=Line(lambda text: said.append((now, text))))
     for then, text in said[3:6]:
         minutes, seconds = re.search(r"(?:(\d+) min )?(\d+) s left", text).groups("0")
         assert 60 * int(minutes) + int(seconds) == pytest.approx(now - then, rel=0.03, abs=1)
@@ -114,10 +114,10 @@ def test_the_time_left_follows_what_the_first_seed_of_each_point_has_cost(monkey
 
 def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypatch, capsys):
     monkeypatch.setattr("capray.commands.sweep_progress_and_report.time.monotonic", lambda: 100.0)
-    progress = Progress()
+    progress = TerminalProgress()
     for done in range(100):
-        progress(done, 100, done, {} if done else None)
-    progress(100, 100, 100, {})
+        progress.show(Progress(done, 100, done, {} if done else None))
+    progress.show(Progress(100, 100, 100, {}))
     assert [line.partition(" ")[0] for line in capsys.readouterr().err.splitlines()] == [
         "0/100",
         "100/100",
@@ -127,8 +127,9 @@ def test_progress_lines_are_rate_limited_but_the_last_is_always_printed(monkeypa
 @pytest.mark.extended
 def test_terminal_shows_a_progress_bar_that_is_erased_on_close():
     program = (
-        "from capray.commands.sweep_progress_and_report import Progress\np = Progress()\n"
-        + "".join(f"p(*{row!r})\n" for row in ROWS)
+        "from capray.commands.sweep_progress_and_report import Progress, TerminalProgress\n"
+        "p = TerminalProgress()\n"
+        + "".join(f"p.show(Progress(*{row!r}))\n" for row in ROWS)
         + "p.close()\n"
     )
     master, slave = pty.openpty()
@@ -196,7 +197,7 @@ def test_live_report_starts_only_once_if_more_seeds_are_added(tmp_path):
         def tell(self, *_):
             pass
 
-    progress = Progress(page := Page())
-    progress(0, 6, 0, None)  # a new directory
-    progress(6, 9, 400, None)  # the same sweep, with more seeds
+    progress = TerminalProgress(page := Page())
+    progress.show(Progress(0, 6, 0, None))  # a new directory
+    progress.show(Progress(6, 9, 400, None))  # the same sweep, with more seeds
     assert page.begun == 1

@@ -14,7 +14,7 @@ from generators.reference_pages import reference_pages
 from capray.measures.measure import CONDITION_COLUMNS, WINDOW_COUNTS, definition_of
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 
 pytestmark = pytest.mark.extended
 

@@ -23,7 +23,7 @@ from capray.errors import duration_us
 from capray.experiments.real_servers import pad_partition_duration
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.specification.comparable_spec import describe_first_difference
 from capray.sweep.specification.study_registry import STUDIES, import_study_module
 from capray.sweep.study_framework.scripts import load_script, scripts

@@ -8,8 +8,7 @@ from capray.ray_actors.fleet.fleet_handle import FleetHandle, FleetState
 from capray.ray_actors.fleet.fleet_run import FleetRun
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.simulation.trial import Trial
-from capray.sweep.grid import Grid, Sweep, Variant, points
-from capray.sweep.run import build_trial_scenario
+from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, points
 
 
 class PendingFleet(FleetHandle):

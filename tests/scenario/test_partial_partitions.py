@@ -15,7 +15,7 @@ from capray.scenario.partition_shapes import (
 )
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 
 S = 1_000_000
 

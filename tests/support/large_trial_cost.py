@@ -20,7 +20,7 @@ import capray
 from capray.errors import TrialFailure, TrialsFailed
 from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.run import make_row_builder
+from capray.sweep.running.trial_rows import make_row_builder
 
 EXPERIMENT = Path(__file__).parents[2] / "experiments" / "cap_tradeoff.py"
 # The start of each configuration's label in the experiment, and its additional settings.

@@ -12,6 +12,7 @@ from support.tiny_sweep import TINY_SWEEP
 
 import capray
 from capray.errors import InputError, InputWarning, spell_options_as
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.replica.testing import withstands
 
 SWEEP = replace(TINY_SWEEP, seeds=1, variants=TINY_SWEEP.variants[:1])
@@ -173,3 +174,27 @@ def test_only_the_options_of_the_call_are_respelled(message, respelled):
     with pytest.raises(InputError) as caught, spell_options_as(spellings):
         raise InputError(message)
     assert str(caught.value) == (respelled or message)
+
+
+def test_a_progress_function_receives_rows_as_they_are_stored(tmp_path):
+    seen = []
+    results = capray.run_sweep(SWEEP, tmp_path, "local", progress=lambda *told: seen.append(told))
+    assert [len(told) for told in seen] == [5, 5, 5]
+    assert [told[3] for told in seen] == [None, *results.rows()]
+
+
+def test_results_have_a_length_and_only_a_finished_sweep_has_a_digest(tmp_path):
+    def interrupt(done, *_):
+        if done:
+            raise KeyboardInterrupt
+
+    sweep = replace(SWEEP, seeds=3)
+    with pytest.raises(KeyboardInterrupt):
+        capray.run_sweep(sweep, tmp_path, "local", progress=interrupt)
+    assert len(capray.Results(tmp_path)) == 1
+    with pytest.raises(capray.InputError, match="a finished sweep"):
+        capray.Results(tmp_path).digest()
+    results = capray.run_sweep(sweep, tmp_path, EngineConfig(engine="local"))
+    assert type(results) is capray.Results
+    assert len(results) == len(results.rows()) > 2
+    assert results.digest() == results.manifest()["digest"]

@@ -54,7 +54,7 @@ def test_a_custom_metric_adds_columns_that_reports_and_compare_use(tmp_path):
     def reads(record):
         return {"reads": sum(op.f == "read" for op in record.history), "age": float("nan")}
 
-    _, rows = run_sweep(TINY_SWEEP, tmp_path, "local", measures=[reads])
+    rows = run_sweep(TINY_SWEEP, tmp_path, "local", measures=[reads]).ordered()
     assert all(row["reads"] > 0 and row["age"] is None for row in rows)
     assert rows.frame("reads")["reads"].sum() == sum(row["reads"] for row in rows)
     assert ("reads", "reads", "count") in select_measure_columns(rows)
@@ -147,7 +147,7 @@ def test_two_metrics_from_the_same_factory_each_get_their_column(tmp_path):
         grids=(capray.Grid(nodes=(3,), durations=("0s",)),),
     )
     measures = [constant("three", 3), constant("four", 4)]
-    _, rows = capray.run_sweep(sweep, tmp_path / "out", "local", measures=measures)
+    rows = capray.run_sweep(sweep, tmp_path / "out", "local", measures=measures).ordered()
     assert (rows[0]["three"], rows[0]["four"]) == (3, 4)
 
 

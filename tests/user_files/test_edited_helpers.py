@@ -38,7 +38,7 @@ def sweep():
     grids = [capray.Grid(nodes=[2, 5], durations=["0s"])]
     sweep = capray.Sweep(name="own", variants=variants, grids=grids, seeds=1, at="1s", after="1s")
     try:
-        print(min(row["availability"] for row in capray.run_sweep(sweep, "out", engine="local")[1]))
+        print(min(row["availability"] for row in capray.run_sweep(sweep, "out", engine="local").rows()))
     except capray.InputError:
         print("refused")
 

@@ -75,7 +75,7 @@ def outdated(name="store:Store"):
 def sweep(name="store:Store", engine="local", **options):
     variants, grids = [Variant(label="mine", policy=name)], [Grid(nodes=[2], durations=["0s"])]
     spec = Sweep(name="own", variants=variants, grids=grids, seeds=1, at_us=10**6, after_us=10**6)
-    return run_sweep(spec, "results", engine=engine, fresh=True, **options)[1][0]
+    return run_sweep(spec, "results", engine=engine, fresh=True, **options).ordered()[0]
 
 
 def test_an_edit_is_refused_before_anything_is_deleted_and_runs_after_a_reload():

@@ -52,7 +52,8 @@ sweep = capray.Sweep(
     after_us=1_000_000,
     base={"faults": [{"kind": "__main__:Slow", "at": "1s", "for": "1s"}]},
 )
-digest, rows = capray.run_sweep(sweep, "out", engine="local", measures=[waits])
+results = capray.run_sweep(sweep, "out", engine="local", measures=[waits])
+digest, rows = results.digest(), results.rows()
 '''
 
 

@@ -32,7 +32,9 @@ from capray.ray_actors.jobs.trial_jobs import Job, Outcome
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, points
-from capray.sweep.run import Stage, build_default_row, run_sweep
+from capray.sweep.run import run_sweep
+from capray.sweep.running.stages import Stage
+from capray.sweep.running.trial_rows import build_default_row
 
 ENGINES: Final = ("local", "tasks", "actors", "mixed")
 NODES: Final = (3, 5, 9, 25, 100)

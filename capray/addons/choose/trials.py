@@ -28,11 +28,8 @@ from capray.ray_actors.engines.engine import Engine
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.comparison.point_differences import is_regression
+from capray.sweep.running.progress import Progress
 from capray.sweep.stats import Summary, summarize
-
-# The arguments are the finished trials, the trials scheduled so far, the messages and the latest
-# row.
-Progress = Callable[[int, int, int, dict[str, Any] | None], None]
 
 
 def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
@@ -62,7 +59,10 @@ class CandidateTrials:
         self.messages = 0
 
     def race(
-        self, engine: Engine, progress: Progress, report_standing: Callable[[Standing], None]
+        self,
+        engine: Engine,
+        show_progress: Callable[[Progress], None],
+        report_standing: Callable[[Standing], None],
     ) -> Standing:
         """Run the elimination race, call `report_standing` after each round, and return the final standing.
 
@@ -70,7 +70,7 @@ class CandidateTrials:
         """
 
         def run(wanted: Sequence[tuple[int, int]]) -> None:
-            self._run(engine, wanted, progress)
+            self._run(engine, wanted, show_progress)
 
         standing = None
         for standing in race(
@@ -85,14 +85,19 @@ class CandidateTrials:
         assert standing is not None
         return standing
 
-    def _run(self, engine: Engine, wanted: Sequence[tuple[int, int]], progress: Progress) -> None:
+    def _run(
+        self,
+        engine: Engine,
+        wanted: Sequence[tuple[int, int]],
+        show_progress: Callable[[Progress], None],
+    ) -> None:
         jobs = [
             (number, self.settings[setting].scenario, seed)
             for number, (setting, seed) in enumerate(wanted)
         ]
         done = sum(map(len, self.rows.values()))
         total = done + len(jobs)
-        progress(done, total, self.messages, None)
+        show_progress(Progress(done, total, self.messages))
         for number, outcome, _ in engine.run_on_all_cores(jobs, measure_candidate_trial):
             setting, seed = wanted[number]
             if isinstance(outcome, TrialFailure):
@@ -105,7 +110,7 @@ class CandidateTrials:
             self.rows[setting][seed] = add_yearly_cost(outcome, self.question.faults)
             self.messages += outcome["messages"]
             done += 1
-            progress(done, total, self.messages, outcome)
+            show_progress(Progress(done, total, self.messages, outcome))
 
     @property
     def counts(self) -> tuple[Criterion, ...]:

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from itertools import chain
 from multiprocessing.connection import Connection, Pipe
 from pathlib import Path
-from typing import IO, Any, NamedTuple, Self
+from typing import IO, Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -221,7 +221,7 @@ def _load_of(scenario: Scenario, database: type[Database]) -> float:
 
 
 class RealEngine:
-    """The engine `real` for a sweep. It stores each record, because no trial can be replayed."""
+    """The engine `real`. It stores each record, because no trial can be replayed."""
 
     def __init__(
         self,
@@ -253,18 +253,6 @@ class RealEngine:
             also = f". The servers of {names} are missing too, and `capray servers` lists them all"
             raise requirements.MissingServer(f"{first}{also if others else ''}")
 
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        """Do nothing, because each batch has already closed its own sandbox."""
-
-    def choose_jobs_to_repeat_on_actors(
-        self, jobs: list[Job], first_seed: int | None = None
-    ) -> list[Job]:
-        """Return no job, because a real trial cannot be checked by running it a second time."""
-        return []
-
     def describe_expected_duration(self, jobs: Sequence[Job]) -> str:
         """Return a sentence on how long the jobs will take, and one on rarer polls if there are any."""
         batches = [plans for _, plans in self._plan_batches(jobs)]
@@ -281,10 +269,8 @@ class RealEngine:
             )
         return text
 
-    def run_and_report_where_jobs_ran(
-        self, jobs: list[Job], then: Then | None = None, on_actors: Sequence[Job] = ()
-    ) -> Iterator[tuple[JobResult, Site]]:
-        """Run the jobs in batches, and yield their results as `Engine.run_and_report_where_jobs_ran` does."""
+    def run(self, jobs: list[Job], then: Then | None) -> Iterator[tuple[JobResult, Site]]:
+        """Run the jobs in batches, and yield each result together with the site `REAL`."""
         for batch, plans in self._plan_batches(jobs):
             for index, outcome in run_side_by_side(plans, self.show_progress):
                 key, scenario, seed = batch[index]

@@ -147,38 +147,19 @@ def parse_fleet_count(text: str) -> int:
     return 0 if text == "auto" else int(text)
 
 
-def make_engine_config(where: EngineConfig | str, **parts: object) -> EngineConfig:
-    """Return an `EngineConfig` in which the keyword arguments override the fields of `where`.
+def make_engine_config(engine: EngineConfig | str, **parts: object) -> EngineConfig:
+    """Return the config for `engine`, which is a config or a name, with some fields replaced.
 
-    `where` is an existing config or the name of an engine. Keyword arguments that are None are
-    ignored.
+    Keyword arguments that are None are ignored.
     """
-    config = EngineConfig(engine=where) if isinstance(where, str) else where
+    config = EngineConfig(engine=engine) if isinstance(engine, str) else engine
     overrides = {name: part for name, part in parts.items() if part is not None}
     return msgspec.structs.replace(config, **overrides)
 
 
-def run(
-    jobs: Sequence[JobTuple],
-    where: EngineConfig | str = EngineConfig(engine="actors"),
-    address: str | None = None,
-    in_flight: int | None = None,
-    nodes_per_actor: int | None = None,
-    fleets: int | None = None,
-    placement: str | None = None,
-    *,
-    engine: str | None = None,
-) -> Iterator[JobResult]:
-    """Run jobs on an engine, and yield each job's result when it finishes.
-
-    A job is (key, scenario, seed), and a result is (key, outcome, windows). The outcome is a record
-    or a TrialFailure, and `windows` counts the trial's lookahead windows on actors. `where` is an
-    engine's name or an `EngineConfig`, and the other arguments override its fields. Raises
-    InputError if an option is invalid.
-    """
-    parts = {"address": address, "in_flight": in_flight, "nodes_per_actor": nodes_per_actor}
-    parts |= {"fleets": fleets, "placement": placement, "engine": engine}
-    with Engine(make_engine_config(where, **parts)) as opened:
+def run(jobs: Sequence[JobTuple], engine: EngineConfig | str) -> Iterator[JobResult]:
+    """Start an engine, run jobs as `Engine.run` does, and stop the engine."""
+    with Engine(make_engine_config(engine)) as opened:
         yield from opened.run(jobs)
 
 

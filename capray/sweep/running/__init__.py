@@ -1,1 +1,1 @@
-"""The steps of `capray.sweep.run`: choosing seeds, completing result rows and showing progress."""
+"""The steps of `capray.sweep.run`, whose docstring says where each step is."""

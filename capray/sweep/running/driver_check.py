@@ -6,17 +6,15 @@ repeats the cheapest trial of each configuration with such code on the driver, i
 metrics. The configuration's results wait until the two runs have agreed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Generator, Iterable, Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from msgspec.structs import asdict
 
 from capray.errors import InputError, TrialFailure
 from capray.ray_actors.cluster.pickle_by_value import discard_outdated_pickles
 from capray.ray_actors.cluster.worker_bootstrap import FILES_REMEDY
+from capray.ray_actors.engines.engine import Engine
 from capray.ray_actors.jobs.trial_jobs import (
     Job,
     JobResult,
@@ -36,9 +34,6 @@ from capray.sweep.validity.row_comparison import (
     has_custom_metrics,
     without_last_digits,
 )
-
-if TYPE_CHECKING:
-    from capray.sweep.running.sweep_engine import SweepEngine
 
 ON_CLUSTER = "on the cluster"
 ON_DRIVER = "on the driver"
@@ -84,7 +79,7 @@ class DriverCheck:
         places: Sequence[Sequence[Point]],
         jobs: Sequence[Job],
         results: Iterator[PlacedResult],
-        engine: SweepEngine,
+        engine: Engine,
     ) -> Iterator[PlacedResult]:
         """Yield the workers' `results`, after checking on the driver those that ran user code.
 
@@ -134,7 +129,7 @@ class DriverCheck:
             yield from released
 
     def _compare(
-        self, job: Job, there: Outcome, results: Iterator[PlacedResult], engine: SweepEngine
+        self, job: Job, there: Outcome, results: Iterator[PlacedResult], engine: Engine
     ) -> str:
         """Run `job` on the driver, and say how its outcome differs from the cluster's (`there`).
 

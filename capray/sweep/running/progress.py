@@ -1,7 +1,7 @@
-"""Show the progress of a sweep in one line, in a notebook or on a terminal.
+"""Describe the progress of a sweep, and show it in one line in a notebook or on a terminal.
 
-`run_sweep` uses this line by default. The command line extends it with a live report and with plain
-lines for a log.
+A sweep reports to one `ProgressObserver`. The command line extends the default line with a live
+report and with plain lines for a log.
 """
 
 import shutil
@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.this_machine import line_eraser
@@ -16,82 +17,121 @@ from capray.common.this_machine import line_eraser
 BAR = 10  # the width of the progress bar in characters
 
 
-class ProgressLine:
+# It receives the first five fields of `Progress`.
+type ProgressFunction = Callable[[int, int, int, Row | None, int], object]
+
+
+class Progress(NamedTuple):
+    """The state of a running sweep."""
+
+    done: int  # The stored trials.
+    total: int  # The trials that have been planned so far.
+    messages: int = 0  # The simulated messages of this run.
+    newest: Row | None = None  # The latest row, {} after a failure, or None when a stage begins.
+    failed: int = 0
+    reused: int = 0  # The stored trials that come from an earlier run.
+    awaiting_actors: int = 0  # The trials that have yet to be repeated on actors.
+    cost_done: float = 0.0  # The estimated cost of this run's finished trials, or 0 if unknown.
+    cost_total: float = 0.0
+
+    @property
+    def ended(self) -> int:
+        """The trials that are stored or have failed."""
+        return self.done + self.failed
+
+
+class ProgressObserver:
+    """Receives everything that a running sweep has to show. This base class shows nothing."""
+
+    def show(self, progress: Progress) -> None:
+        """Show the state of the sweep, at the start of a stage and after each trial."""
+
+    def show_verified(self, done: int, total: int) -> None:
+        """Show how many stored trials have been verified, before any new trial runs."""
+
+    def show_status(self, status: str) -> None:
+        """Show how many CPUs of the Ray cluster are in use, or what the sweep is waiting for."""
+
+    def show_note(self, sentence: str) -> None:
+        """Show a sentence that explains the progress."""
+
+
+SILENT = ProgressObserver()
+
+
+class _FunctionObserver(ProgressObserver):
+    def __init__(self, function: ProgressFunction) -> None:
+        self.function = function
+
+    def show(self, progress: Progress) -> None:
+        self.function(*progress[:5])
+
+
+class ProgressLine(ProgressObserver):
     """Describes a sweep's finished and failed trials, remaining time and CPUs in one line."""
 
     def __init__(self, write: Callable[[str], object]) -> None:
         """Create the line. The function `write` replaces the line that the user sees."""
         self.write = write
         self.began = time.monotonic()
-        self.first = -1  # the trials finished before this run, or -1 before the first call
-        self.awaiting_actors = 0
-        self.untimed = 0  # the trials that had ended at `began`, which is this run's first result
-        # The estimated costs of the finished trials, of all trials, and of the untimed trials.
-        self.cost_done = self.cost_total = self.cost_untimed = 0.0
+        self.untimed = Progress(0, 0)  # The state at `began`, which is this run's first result.
         self.fraction_done = 0.0
         self.counts = ""
         self.cluster_status = ""
         self.message_count = ""
 
-    def __call__(
-        self, done: int, total: int, messages: int, newest: Row | None, failed: int = 0
-    ) -> None:
-        """Redraw the line for `done` finished and `failed` failed trials out of `total`.
-
-        `messages` counts the simulated messages so far. `newest` is the latest trial's result row,
-        or None at the start of a batch of trials.
-        """
-        if newest is None and self.first < 0:
-            self.first = self.untimed = done + failed
-        self.cost_done = (newest or {}).get("wall_cost_done", self.cost_done)
-        self.cost_total = (newest or {}).get("wall_cost_total", self.cost_total)
-        if self.untimed <= self.first:  # The start of Ray and its actors must not count.
-            self.untimed = done + failed
-            self.cost_untimed = self.cost_done
+    def show(self, progress: Progress) -> None:
+        if self.untimed.ended <= progress.reused:  # The start of Ray and its actors must not count.
+            self.untimed = progress
             self.began = time.monotonic()
-        spent = time.monotonic() - self.began
-        timed = done + failed - self.untimed
-        self.awaiting_actors = (newest or {}).get("wall_awaiting_actors", self.awaiting_actors)
+        total = progress.total
         # The first few trials are too few for an estimate of the remaining time.
         enough = min(100.0, max(total / 20, min(10.0, total / 2)))
         # A narrow terminal cuts off the end of the line.
-        parts = [f"{done}/{total} {'trial' if total == 1 else 'trials'}"]
-        if failed:
-            parts.append(f"{failed} FAILED")
-        if self.awaiting_actors:  # These trials take longest, so no estimate would hold.
-            parts.append(f"{self.awaiting_actors} left to repeat as a check")
-        elif timed > 0 and done + failed - self.first >= enough:
-            work_left = self._work_left_per_timed_work(total - done - failed, timed)
-            parts.append(f"{format_time_left(spent * work_left)} left")
-        self.fraction_done = done / max(1, total)
+        parts = [format_trial_counts(progress)]
+        if progress.awaiting_actors:  # These trials take longest, so no estimate would hold.
+            parts.append(f"{progress.awaiting_actors} left to repeat as a check")
+        elif progress.ended > self.untimed.ended and progress.ended - progress.reused >= enough:
+            parts.append(f"{format_time_left(self._estimate_seconds_left(progress))} left")
+        self.fraction_done = progress.done / max(1, total)
         self.counts = ", ".join(parts)
-        self.message_count = f"{messages / 1e6:.2f} M messages" if messages else ""
-        self._show(is_last=done + failed == total and not self.awaiting_actors)
+        self.message_count = (
+            f"{progress.messages / 1e6:.2f} M messages" if progress.messages else ""
+        )
+        self._draw(is_last=progress.ended == total and not progress.awaiting_actors)
 
-    def _work_left_per_timed_work(self, trials_left: int, timed_trials: int) -> float:
-        """Return the factor by which to multiply the time spent so far to estimate the time left.
-
-        The factor is the estimated cost of the remaining trials divided by that of the trials timed
-        so far. If the costs are unknown, it is `trials_left / timed_trials`.
-        """
-        cost_left = self.cost_total - self.cost_done
-        timed_cost = self.cost_done - self.cost_untimed
+    def _estimate_seconds_left(self, progress: Progress) -> float:
+        """Scale the time spent so far by the trials' estimated costs, or else by their number."""
+        spent = time.monotonic() - self.began
+        trials_left = progress.total - progress.ended
+        cost_left = progress.cost_total - progress.cost_done
+        timed_cost = progress.cost_done - self.untimed.cost_done
         if trials_left and cost_left > 0 and timed_cost > 0:
-            return cost_left / timed_cost
-        return trials_left / timed_trials
+            return spent * cost_left / timed_cost
+        return spent * trials_left / (progress.ended - self.untimed.ended)
+
+    def show_verified(self, done: int, total: int) -> None:
+        self.counts = f"{done}/{total} stored trials verified"
+        self.fraction_done = done / total
+        self._draw(is_last=False)
 
     def show_status(self, status: str) -> None:
-        """Show how many CPUs of the Ray cluster are in use, or what the sweep is waiting for."""
         self.cluster_status = status
-        self._show(is_last=False)
+        self._draw(is_last=False)
 
     @property
     def text(self) -> str:
         """The line without its progress bar."""
         return ", ".join(filter(None, (self.counts, self.cluster_status, self.message_count)))
 
-    def _show(self, is_last: bool) -> None:
+    def _draw(self, is_last: bool) -> None:
         self.write(f"[{'#' * int(BAR * self.fraction_done):{BAR}}] {self.text}")
+
+
+def format_trial_counts(progress: Progress) -> str:
+    """Format the numbers of stored and failed trials, for example as `7/8 trials, 1 FAILED`."""
+    counts = f"{progress.done}/{progress.total} {'trial' if progress.total == 1 else 'trials'}"
+    return f"{counts}, {progress.failed} FAILED" if progress.failed else counts
 
 
 def format_time_left(seconds: float) -> str:
@@ -105,22 +145,21 @@ def format_time_left(seconds: float) -> str:
 
 
 @contextmanager
-def progress_or_default(
-    progress: Callable[..., None] | None,
-) -> Iterator[Callable[..., None] | None]:
-    """Yield the function with which a sweep reports its progress, as a context manager.
+def observe(progress: ProgressFunction | ProgressObserver | None) -> Iterator[ProgressObserver]:
+    """Yield the observer for a caller's argument `progress`, as a context manager.
 
-    This is `progress` if the caller has given one. Otherwise it is a progress line, which is erased
-    at the end. Without a notebook or terminal to show that line, None is yielded, so that logs stay
-    clean.
+    The default is a progress line, which is erased at the end. Without a notebook or a terminal,
+    nothing is shown, so that logs stay clean.
     """
-    if progress is not None or (write := _find_display()) is None:
-        yield progress
-        return
-    try:
-        yield ProgressLine(write)
-    finally:
-        write("")
+    if progress is not None:
+        yield progress if isinstance(progress, ProgressObserver) else _FunctionObserver(progress)
+    elif write := _find_display():
+        try:
+            yield ProgressLine(write)
+        finally:
+            write("")
+    else:
+        yield SILENT
 
 
 def _find_display() -> Callable[[str], None] | None:

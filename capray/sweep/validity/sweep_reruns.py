@@ -1,12 +1,13 @@
 """Rerun the stored trials of a sweep on the engine that the user has chosen."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
+from functools import partial
 
 from capray.common.plain_data import Row
-from capray.errors import TrialFailure, invalid_value
+from capray.errors import invalid_value
 from capray.ray_actors.engines.engine import Engine
 from capray.ray_actors.jobs.job_ledger import JobLedger
-from capray.ray_actors.jobs.trial_jobs import Job, Outcome, Then
+from capray.ray_actors.jobs.trial_jobs import Job
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import (
     Point,
@@ -18,26 +19,20 @@ from capray.sweep.grid import (
     trial_key,
 )
 from capray.sweep.running.driver_check import DriverCheck
-from capray.sweep.validity.row_comparison import FAILURE
+from capray.sweep.running.progress import ProgressObserver
+from capray.sweep.running.trial_rows import make_row_builder, rerun_row, row_of_rerun
 from capray.sweep.validity.verification import TrialRerunner
 
 
 class SweepRerunner(TrialRerunner):
     """Knows the scenario of each row of a simulated sweep, and reruns rows on its engine."""
 
-    def __init__(
-        self,
-        rerun_here: Callable[[Row], Row],
-        sweep: Sweep,
-        build_row: Then,
-        engine: Engine,
-        progress: Callable[..., None] | None,
-    ) -> None:
-        super().__init__(rerun_here)
+    def __init__(self, sweep: Sweep, engine: Engine, observer: ProgressObserver) -> None:
+        super().__init__(partial(rerun_row, sweep))
         self.sweep = sweep
-        self.build_row = build_row
+        self.build_row = make_row_builder(sweep)
         self.engine = engine
-        self.progress = progress
+        self.observer = observer
         stored = points(sweep, every_spelling=True)
         self.points = {_without_seed(trial_key(point, 0)): point for point in stored}
         self.scenarios: dict[tuple[str, int], Scenario] = {}
@@ -70,16 +65,6 @@ class SweepRerunner(TrialRerunner):
             _, scenario, seed = jobs[number]
             yield row_of_rerun(coordinates(self.sweep, places[number][0], scenario, seed), outcome)
         ledger.require_all_results()
-
-
-def row_of_rerun(place: Row, outcome: Outcome) -> Row:
-    """Return the result row of a rerun trial, from its coordinate columns `place` and its outcome.
-
-    If the trial has failed, the column `record` holds the reason.
-    """
-    if isinstance(outcome, TrialFailure):
-        return {**place, "record": f"{FAILURE} ({outcome.reason})"}
-    return {**place, **outcome}
 
 
 def _without_seed(key: str) -> str:

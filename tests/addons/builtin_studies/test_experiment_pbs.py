@@ -45,6 +45,7 @@ from capray.errors import InputError
 from capray.reports.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial
 from capray.sweep.compare import compare_rows
+from capray.sweep.running.progress import ProgressObserver
 
 pytestmark = pytest.mark.extended
 
@@ -274,12 +275,13 @@ def test_a_killed_study_resumes_and_can_be_reproduced_compared_and_rendered(tmp_
     class Killed(Exception):
         pass
 
-    def kill(done, total, messages, newest):
-        if done >= 3:
-            raise Killed
+    class Kill(ProgressObserver):
+        def show(self, progress):
+            if progress.done >= 3:
+                raise Killed
 
     with pytest.raises(Killed):
-        run_study(study, anchors, tmp_path / "cut", "local", progress=kill)
+        run_study(study, anchors, tmp_path / "cut", "local", observer=Kill())
     again, _ = run_study(study, anchors, tmp_path / "cut", "local")
     assert again == whole and len(rows) == 4
     assert reproduce_directory(tmp_path / "whole", "local", None, True) == 0

@@ -27,7 +27,7 @@ def lines(tmp_path_factory):
     sweep = msgspec.structs.replace(
         sweep, grids=(Grid(nodes=(5,), durations=("20s",), labels=SHOWN),)
     )
-    _, rows = run_sweep(sweep, tmp_path_factory.mktemp("repair"), "local")
+    rows = run_sweep(sweep, tmp_path_factory.mktemp("repair"), "local").ordered()
     return {(one["label"], one.measure): one for one in script.REPORT.answers(sweep, rows)}
 
 

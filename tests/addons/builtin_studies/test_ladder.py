@@ -58,9 +58,9 @@ def table(tmp_path_factory):
     whole = sweep(names, faults, 1)
     kept = tuple(one for one in whole.variants if tuple(one.label.split(" | ")) in KNOWN)
     base = {**whole.base, "workload": {**whole.base["workload"], "rate": 6}}
-    _, rows = run_sweep(
+    rows = run_sweep(
         msgspec.structs.replace(whole, variants=kept, base=base), directory, "local"
-    )
+    ).ordered()
     window = smallest_window
     # a trial is simulated again for its window: one of them, not each
     with pytest.MonkeyPatch.context() as patched:

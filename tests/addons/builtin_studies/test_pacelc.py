@@ -32,7 +32,7 @@ def done(tmp_path_factory):
         for one in whole.variants
         if one.label.endswith("ms") or one.label.startswith(("etcd |", "cassandra ONE |", "crdt |"))
     )
-    _, rows = run_sweep(msgspec.structs.replace(whole, variants=kept), directory, "local")
+    rows = run_sweep(msgspec.structs.replace(whole, variants=kept), directory, "local").ordered()
     draw(directory)
     return list(rows), (directory / "report.html").read_text()
 

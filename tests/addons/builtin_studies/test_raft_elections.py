@@ -180,10 +180,11 @@ def test_a_timeout_range_that_never_elects_a_leader_stops_after_the_pilot_trials
     words = "--range 150-150 20-30 --heartbeat-ms 5 --latency-ms 2 2.5 --trials 8"
     _, sweep, (given, *_) = parse_request("raft_elections", words.split())
     sweep = msgspec.structs.replace(sweep, after_us=1_000_000)
-    digest_of, found = run_sweep(sweep, tmp_path, "local")
+    finished = run_sweep(sweep, tmp_path, "local")
+    digest_of, found = finished.digest(), finished.ordered()
     rows = list(found)
     assert [len(rows_with_label(rows, name)) for name in given.range] == [4, 8]
-    assert run_sweep(sweep, tmp_path, "local")[0] == digest_of, "begun again, it is the same"
+    assert run_sweep(sweep, tmp_path, "local").digest() == digest_of, "begun again, it is the same"
     results = answers(sweep, rows_with_label(rows, "150-150"))
     assert {(one.simulated, one["unfinished"]) for one in results} == {(None, 4)}
     drawn = [line.name for line in figures(Results(tmp_path))["elections"].data]
@@ -306,14 +307,15 @@ def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
 ) -> None:
     """They were of a kind of their own, which had all seeds from the start."""
     _, sweep, _ = parse_request("raft_elections", ["--range", "12-24", "--trials", "40"])
-    digest, rows = run_sweep(sweep, tmp_path, "local")
+    finished = run_sweep(sweep, tmp_path, "local")
+    digest, rows = finished.digest(), finished.ordered()
     manifest = json.loads((tmp_path / "manifest.json").read_text())
     spec = {name: x for name, x in manifest["spec"].items() if name not in ("until", "study")}
     old = {**manifest, "kind": "elections", "spec": {**spec, "seeds": 40}}
     (tmp_path / "manifest.json").write_text(json.dumps(old))
     assert len(rows) == 40 and "The median time" in draw(tmp_path).read_text()
     assert reproduce_directory(tmp_path, "local", None, False) == 0
-    assert run_sweep(sweep, tmp_path, "local")[0] == digest
+    assert run_sweep(sweep, tmp_path, "local").digest() == digest
 
 
 def finding_of(times_us: list[int | None], *words: str) -> str:

@@ -6,7 +6,7 @@ import pytest
 from support.mock_sandbox import replace_sandbox
 
 from capray import Grid, Sweep, Variant, run_sweep
-from capray.sweep import run
+from capray.sweep.running import trial_rows
 from capray.sweep.validity import provenance
 
 VARIANTS = [Variant(label="single", policy="rdbms")]
@@ -17,11 +17,11 @@ SWEEP = Sweep(name="mine", variants=VARIANTS, grids=GRIDS, seeds=1, at="1s", aft
 @pytest.mark.extended
 def test_a_corrected_value_comes_from_the_stored_record(tmp_path, monkeypatch):
     servers = replace_sandbox(tmp_path, monkeypatch)
-    build_row = run.build_default_row
+    build_row = trial_rows.build_default_row
     with monkeypatch.context() as patch:
         patch.setattr(provenance, "REVISION", 7)
         wrong = {"lost_writes_provable": 5}
-        patch.setattr(run, "build_default_row", lambda *it: build_row(*it) | wrong)
+        patch.setattr(trial_rows, "build_default_row", lambda *it: build_row(*it) | wrong)
         old = run_sweep(SWEEP, "out", engine="real").manifest()
     results = run_sweep(SWEEP, "out", engine="real")
     assert [row["lost_writes_provable"] for row in results.rows()] == [0]

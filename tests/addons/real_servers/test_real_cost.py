@@ -60,8 +60,8 @@ def test_a_real_trial_lasts_until_its_simulations_converge(tmp_path, monkeypatch
         seeds=1,
         **after,
     )
-    _, [simulated] = capray.run_sweep(sweep, "simulated", engine="local")
-    _, [real] = capray.run_sweep(sweep, "real", engine="real")
+    [simulated] = capray.run_sweep(sweep, "simulated", engine="local").ordered()
+    [real] = capray.run_sweep(sweep, "real", engine="real").ordered()
     assert real["scenario"] == simulated["scenario"]
     [plan] = servers.plans
     observed_us = plan.extended_scenario.load_us - sweep.at_us - 60_000_000

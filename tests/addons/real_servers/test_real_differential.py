@@ -36,7 +36,7 @@ from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import read_toml
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.run import Stage
+from capray.sweep.running.stages import Stage
 
 COMMAND = ("experiment", "differential", "--out", "random")
 ONE_SCHEDULE = (*COMMAND, "--policy", "zookeeper", "--first", "7", "--schedules", "1")

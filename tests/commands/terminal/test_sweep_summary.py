@@ -18,7 +18,7 @@ from capray.reports.pages.report_sections.first_screen import build_sweep_overvi
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.summaries.headline.summary_by_database import HEADINGS
 from capray.summaries.points.declared_facts import is_nine_database_sweep
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 
 RESULTS = Path(__file__).parents[3] / "results"

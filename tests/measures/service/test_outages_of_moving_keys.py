@@ -11,7 +11,7 @@ from capray.policies import POLICIES, load
 from capray.policies.clients import default_library
 from capray.record.operation_kinds import Effect
 from capray.simulation.trial import resolve_scenario, simulate
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 RING = {

@@ -198,7 +198,7 @@ def test_the_report_takes_the_roles_and_the_api_takes_what_run_sweep_returns(
     sweep = capray.Sweep(name="a", variants=variants, grids=(grid,), seeds=1, at="1s", after="1s")
     returned = capray.run_sweep(sweep, tmp_path, engine="local")
     assert "Minority size (nodes)" in capray.plot_curves(returned)._repr_svg_()
-    assert capray.compare_results(returned, returned[1], ["availability"]).passed
+    assert capray.compare_results(returned, returned.ordered(), ["availability"]).passed
     status, _, error = run_cli(monkeypatch, capsys, "report", str(tmp_path), "--by", "rat")
     assert status == 2 and "Did you mean rate" in error and not list(tmp_path.glob("*.html"))
     page = capray.write_report(returned, x="rate").read_text()

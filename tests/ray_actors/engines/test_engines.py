@@ -17,7 +17,7 @@ import pytest
 from support.engine_scenarios import S, overlapping_faults
 
 from capray.policies import POLICIES, load
-from capray.ray_actors.engines.engine import Engine, EngineConfig, run
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.replica.random_streams import Stream
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import Constant
@@ -347,29 +347,6 @@ def test_digests_do_not_depend_on_pythonhashseed() -> None:
         [sys.executable, "-c", program], env=environment, capture_output=True, text=True, check=True
     ).stdout
     assert printed.split("\n")[-2] == str(of_many())
-
-
-@pytest.mark.parametrize(
-    "given, named",
-    [
-        ((EngineConfig(engine="local", in_flight=3),), {}),
-        ((), {"where": EngineConfig(engine="local", in_flight=3)}),
-        ((), {"engine": "local", "in_flight": 3}),
-        (("local", None, 3), {}),
-        (("local",), {"in_flight": 3}),
-        (("local", None, 3, 1, 0, "pack"), {}),
-    ],
-)
-def test_run_accepts_an_engine_config_or_separate_arguments(given, named, monkeypatch):
-    asked = []
-    monkeypatch.setattr(Engine, "__enter__", lambda self: asked.append(self.where) or self)
-    assert list(run([], *given, **named)) == []
-    assert asked == [EngineConfig(engine="local", in_flight=3)]
-
-
-def test_run_rejects_an_unknown_keyword_argument():
-    with pytest.raises(TypeError, match="steam"):
-        run([], steam=True)
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,8 @@ from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.engines.mixed_cross_check import CrossCheckRun
 from capray.ray_actors.jobs import tasks
 from capray.sweep.grid import points, trial_key
-from capray.sweep.run import Stage
+from capray.sweep.running.progress import ProgressObserver
+from capray.sweep.running.stages import Stage
 
 SEEDS = range(1000 if os.environ.get("CAPRAY_FULL") else 40)
 ENGINES = ("tasks", "actors", "mixed")
@@ -59,14 +60,14 @@ def build_short_row(scenario, record):
 @pytest.fixture(autouse=True)
 def omit_metrics(monkeypatch):
     """Store only the hash of each trial's record, because the metrics would take most of the time."""
-    monkeypatch.setattr("capray.sweep.run.build_default_row", build_short_row)
+    monkeypatch.setattr("capray.sweep.running.trial_rows.build_default_row", build_short_row)
 
 
 @pytest.fixture(scope="module")
 def local_digest(tmp_path_factory):
     @cache
     def digest(*arguments):
-        return run_sweep(make_sweep(*arguments), tmp_path_factory.mktemp("local"), "local")[0]
+        return run_sweep(make_sweep(*arguments), tmp_path_factory.mktemp("local"), "local").digest()
 
     return digest
 
@@ -76,16 +77,10 @@ def cluster(monkeypatch):
     return FakeCluster(monkeypatch)
 
 
-class StatusLog(list):
+class StatusLog(list, ProgressObserver):
     """A progress display that keeps the statuses of the cluster."""
 
     show_status = list.append
-
-    def __call__(self, *_):
-        pass
-
-    def __bool__(self):
-        return True
 
 
 def replace_lost_machines(cluster, cpus=2):
@@ -114,7 +109,7 @@ def run_to_any_end(cluster, sweep, directory, where):
     statuses = StatusLog()
     digest = None
     try:
-        digest, _ = run_sweep(sweep, directory, where, progress=statuses)
+        digest = run_sweep(sweep, directory, where, progress=statuses).digest()
     except Stalled:
         assert cluster.can_grow
         assert not any(it.cpus for it in cluster.machines if it.health is Health.UP)

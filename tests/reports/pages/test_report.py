@@ -29,7 +29,7 @@ from capray.reports.pages.report_sections.labels_and_captions import (
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, coordinates, points
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import format_toml, replay_command
 from capray.sweep.storage.compact_rows import compact_row
 

@@ -13,7 +13,7 @@ from capray.summaries.points.plot_series import ZONES, read_point
 from capray.sweep.comparison.paired_trials import compare_paired_trials
 from capray.sweep.grid import points
 from capray.sweep.results import digest
-from capray.sweep.run import run_one_trial
+from capray.sweep.running.trial_rows import run_one_trial
 from capray.sweep.specification.partition_side_sizes import certain_side_sizes
 from capray.sweep.validity.row_comparison import compare_with_rerun
 

@@ -13,7 +13,7 @@ from capray.errors import InputWarning, refusing_options
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.sweep.grid import points
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 
 SAFE = SLOW | {"lost_writes": 0, "discarded_writes": 0, "convergence_us": S}
 CONFIRMED = "Varying mode changed 1 metric beyond the noise of the seeds."

@@ -8,7 +8,7 @@ from support.headline_rows import SLOW, S, summary_text
 
 import capray
 from capray.reports.curves_file import load_curves
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 
 SAFE = SLOW | {"lost_writes": 0, "discarded_writes": 0, "convergence_us": S}
 ZEROS = "Every row has 0 for stale reads during the partition, lost writes and overwritten writes."
@@ -26,7 +26,7 @@ def test_named_metrics_reach_the_table_and_the_figure_without_new_trials(tmp_pat
     sweep = capray.Sweep(
         variants=["abd"], nodes=[3], durations=["1s"], seeds=1, after="1s", measures=[own_count]
     )
-    digest, _ = capray.run_sweep(sweep, tmp_path, "local")
+    digest = capray.run_sweep(sweep, tmp_path, "local").digest()
     more = replace(sweep, measures=[own_count, "messages_per_op"])
     results = capray.run_sweep(more, tmp_path, "local")
     assert results.manifest()["digest"] == digest

@@ -106,7 +106,7 @@ class OverwrittenTrials:
         self._simulate = trial.simulate
         trial.simulate = self.simulate
         import_module("capray.ray_actors.jobs.trial_jobs")._simulate = self.simulate
-        sweeps = import_module("capray.sweep.run")
+        sweeps = import_module("capray.sweep.running.trial_rows")
         self._count_windows = sweeps.window_count_columns
         sweeps.window_count_columns = self.count_windows
         import_module("capray.commands.support.sweeps.live_page").WAIT_S = 3600

@@ -141,7 +141,7 @@ def simulate(directory, configurations, grids, seeds):
     sweep = capray.Sweep(
         name="calibration", variants=variants, grids=grids, seeds=seeds, after="10s", base=base
     )
-    _, rows = capray.run_sweep(sweep, directory, engine="local")
+    rows = capray.run_sweep(sweep, directory, engine="local").ordered()
     return list(rows)
 
 

@@ -9,8 +9,9 @@ from capray.errors import TrialFailure
 from capray.policies import load
 from capray.ray_actors.jobs.trial_jobs import JobResult, Site, run_local
 from capray.sweep.grid import points
-from capray.sweep.run import Stage, make_row_builder
 from capray.sweep.running import driver_check
+from capray.sweep.running.stages import Stage
+from capray.sweep.running.trial_rows import make_row_builder
 
 CODE = """
 import os

@@ -87,9 +87,9 @@ def test_the_first_seed_of_every_point_runs_on_actors_without_changing_the_diges
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     seeds = fake_ray(monkeypatch)
-    digest, _ = run_sweep(small(), tmp_path / "mixed")
+    digest = run_sweep(small(), tmp_path / "mixed").digest()
     assert seeds == [0, 0] and counts(tmp_path / "mixed") == (2, 4, 0, 2, 2)
-    assert run_sweep(small(), tmp_path / "local", "local")[0] == digest
+    assert run_sweep(small(), tmp_path / "local", "local").digest() == digest
     assert counts(tmp_path / "local") == (0, 0, 6, 1, 0)
     run_sweep(small(), tmp_path / "sample", engine.EngineConfig(on_actors="sample"))
     assert counts(tmp_path / "sample") == (1, 5, 0, 2, 1)

@@ -18,7 +18,8 @@ from capray.sweep.grid import (
     sweep_from_dict,
     variant_display_names,
 )
-from capray.sweep.run import build_sweep_manifest, run_sweep
+from capray.sweep.run import run_sweep
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_toml
 from capray.sweep.specification.axes import parse_grid_axis_options
 from capray.sweep.validity.model_corrections import has_corrected_link_axis
@@ -104,7 +105,7 @@ def test_an_axis_is_read_from_a_sweep_file_and_appears_in_the_replay_scenario():
 
 def test_the_data_frame_is_sorted_by_numeric_axis_value(tmp_path):
     sweep = msgspec.structs.replace(over("rate=100,9"), variants=SWEEP.variants[1:])
-    _, rows = run_sweep(sweep, tmp_path, "local")
+    rows = run_sweep(sweep, tmp_path, "local").ordered()
     frame = rows.frame("availability")
     assert frame.columns[5:] == ["grid_label", "grid_rate", "availability"]
     assert frame["grid_rate"].to_list() == [9, 100]

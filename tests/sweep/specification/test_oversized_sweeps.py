@@ -8,9 +8,8 @@ from support.command_line import run_cli
 
 from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray.errors import InputWarning, refusing_options
-from capray.sweep import run
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.running import trial_cost
+from capray.sweep.running import stages, trial_cost
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.specification.size_limit import require_feasible_size
 
@@ -82,13 +81,13 @@ def test_a_sweep_that_is_too_large_to_plan_is_refused_but_its_results_open(tmp_p
 
 @pytest.mark.filterwarnings("error")
 def test_the_estimate_precedes_the_planning_of_all_seeds(tmp_path, monkeypatch):
-    stage = run.Stage
+    stage = stages.Stage
 
     def plan(sweep, chosen, first, seeds):
-        assert seeds <= run.MOST_SAMPLED_TRIALS
+        assert seeds <= stages.MOST_SAMPLED_TRIALS
         return stage(sweep, chosen, first, seeds)
 
-    monkeypatch.setattr(run, "Stage", plan)
+    monkeypatch.setattr(stages, "Stage", plan)
     with pytest.raises(InputWarning, match="these 2,000,000 trials will need"):
         run_sweep(replace(sweep_of([3, 5]), seeds=1_000_000), tmp_path, engine="local")
 

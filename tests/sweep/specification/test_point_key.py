@@ -12,7 +12,8 @@ import capray
 from capray.errors import InputWarning
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.summaries.sweep_summary.point_table import group_trials_by_point
-from capray.sweep import grid, run
+from capray.sweep import grid
+from capray.sweep.running import stages
 from capray.sweep.specification.hidden_points import warn_about_hidden_points
 
 ABD, CRDT = (capray.Variant(label=name, policy=name) for name in ("abd", "crdt"))
@@ -49,7 +50,7 @@ def test_configurations_with_different_spellings_are_shown_at_one_duration(tmp_p
 @pytest.mark.extended
 def test_results_with_rows_for_both_spellings_resume_and_reproduce(tmp_path, monkeypatch):
     with monkeypatch.context() as patch:  # Version 0.11.0 planned a point for each spelling.
-        patch.setattr(run, "points", partial(grid.points, every_spelling=True))
+        patch.setattr(stages, "points", partial(grid.points, every_spelling=True))
         stored = capray.run_sweep(TWICE, tmp_path, engine="local")
     digest = stored.manifest()["digest"]
     resumed = capray.run_sweep(TWICE, tmp_path, engine="local")

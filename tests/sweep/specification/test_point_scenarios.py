@@ -9,7 +9,8 @@ from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, points
-from capray.sweep.run import Stage, build_sweep_manifest
+from capray.sweep.running.stages import Stage
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.specification.point_scenarios import build_point_scenarios
 
 DURATIONS = ("7s", "0s", "90s", "1s", "30s", "2s")

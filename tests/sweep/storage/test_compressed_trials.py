@@ -52,7 +52,8 @@ def test_commands_read_compressed_trials(plain, tmp_path, monkeypatch, capsys, c
 )
 def test_a_sweep_leaves_a_plain_file_only_if_it_writes(plain, tmp_path, end, fresh, file):
     copy = compressed_copy(plain, tmp_path, end)
-    digest, rows = run_sweep(TINY_SWEEP, copy.path, "local", fresh=fresh)
+    finished = run_sweep(TINY_SWEEP, copy.path, "local", fresh=fresh)
+    digest, rows = finished.digest(), finished.ordered()
     assert digest == plain.manifest()["digest"]
     assert len(list(rows)) == 8
     assert trial_files(copy) == [file]

@@ -26,7 +26,7 @@ def contents(folder):
 
 
 def test_a_grown_sweep_has_the_same_file_as_a_new_one_and_earlier_rows_stay_right(tmp_path):
-    _, earlier = run(SWEEP, tmp_path / "grown")
+    earlier = run(SWEEP, tmp_path / "grown").ordered()
     expected = list(earlier)
     grown = run(GROWN, tmp_path / "grown")
     backwards = replace(GROWN, grids=(capray.Grid(nodes=(3,), durations=("2s", "0s")),))

@@ -8,7 +8,7 @@ from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.scenario.scenario import from_dict
 from capray.summaries.study_ranges import format_range, summarize_range
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 from capray.sweep.storage.rows import digest
 from capray.sweep.study_framework.measured_vs_published import (
     answer_from,

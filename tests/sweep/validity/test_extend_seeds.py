@@ -11,8 +11,9 @@ from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
 from capray.sweep.results import Results
-from capray.sweep.run import build_sweep_manifest, run_sweep
+from capray.sweep.run import run_sweep
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row, scenario_toml
 from capray.sweep.storage.old_sweeps import keep_stored_fixed_seed_count
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
@@ -36,9 +37,9 @@ def of_seeds(seeds):
 def counted(directory, seeds):
     """The digest of a sweep, and how many trials were run for it."""
     told = []
-    digest, _ = run_sweep(
+    digest = run_sweep(
         of_seeds(seeds), directory, "local", progress=lambda *now: told.append(now)
-    )
+    ).digest()
     return digest, len(told) - 1
 
 
@@ -90,7 +91,7 @@ def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_cou
 @pytest.mark.extended
 def test_a_fixed_seed_sweep_reuses_the_trials_of_an_adaptive_sweep(tmp_path):
     whole, _ = counted(tmp_path / "elsewhere" / "whole", 4)
-    _, rows = run_sweep(AS_NEEDED, tmp_path / "a", "local")
+    rows = run_sweep(AS_NEEDED, tmp_path / "a", "local").ordered()
     assert len(rows) == 6  # they were narrow enough
     assert (
         reuse_trials_of_fewer_seeds(build_sweep_manifest(of_seeds(3), "local", ""), tmp_path / "b")
@@ -104,7 +105,7 @@ def test_a_fixed_seed_sweep_reuses_the_trials_of_an_adaptive_sweep(tmp_path):
 
 
 def test_each_row_records_its_partition_and_replays_to_the_same_digest(tmp_path):
-    _, rows = run_sweep(SWEEP, tmp_path / "a", "local")
+    rows = run_sweep(SWEEP, tmp_path / "a", "local").ordered()
     cuts = {row["duration"]: (row["shape"], row["duration_us"]) for row in rows}
     assert cuts == {"0s": ("none", 0), "400ms": ("halves", 400_000)}
     manifest = Results(tmp_path / "a").manifest()
@@ -116,7 +117,7 @@ def test_each_row_records_its_partition_and_replays_to_the_same_digest(tmp_path)
 def test_stored_trials_are_found_regardless_of_the_order_of_axes_in_the_manifest(tmp_path):
     grid = Grid(nodes=(3,), durations=("0s",), over={"rate": (3, 6), "keys": (1, 2)})
     sweep = msgspec.structs.replace(SWEEP, grids=(grid,))
-    _, rows = run_sweep(sweep, tmp_path / "a", "local")
+    rows = run_sweep(sweep, tmp_path / "a", "local").ordered()
     results = Results(tmp_path / "a")
     as_once = json.dumps(json.loads(results.manifest_path.read_text()), sort_keys=True)
     for text in (results.manifest_path.read_text(), as_once):  # earlier versions sorted the names
@@ -134,7 +135,7 @@ def test_rerunning_a_complete_sweep_modifies_no_existing_file(tmp_path):
     first, _ = counted(tmp_path / "a", 1)
     (tmp_path / "a/table.csv").unlink()  # git does not keep it
     before = {path: path.stat().st_mtime_ns for path in (tmp_path / "a").iterdir()}
-    digest, _ = run_sweep(of_seeds(1), tmp_path / "a", "local", command="another")
+    digest = run_sweep(of_seeds(1), tmp_path / "a", "local", command="another").digest()
     assert digest == first and (tmp_path / "a/table.csv").exists()
     assert {path: path.stat().st_mtime_ns for path in before} == before
 

@@ -14,7 +14,7 @@ from support.command_line import run_cli
 import capray
 from capray.commands.reproduce import reproduce_directory
 from capray.sweep.grid import build_trial_scenario, points, sweep_from_dict, sweep_from_manifest
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 pytestmark = pytest.mark.extended
@@ -55,11 +55,11 @@ def test_a_grown_sweep_runs_only_its_new_trials_and_equals_a_fresh_run(
 ):
     calls = []
     grown = sweep_with(**changes)
-    digest, _ = capray.run_sweep(
+    digest = capray.run_sweep(
         grown, stored.path, "local", progress=lambda *now: calls.append(now)
-    )
+    ).digest()
     assert len(calls) - 1 == new_trials
-    assert digest == capray.run_sweep(grown, tmp_path / "fresh", "local")[0]
+    assert digest == capray.run_sweep(grown, tmp_path / "fresh", "local").digest()
     assert sweep_from_manifest(stored.manifest()) == grown
 
 

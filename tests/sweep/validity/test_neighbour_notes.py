@@ -6,7 +6,7 @@ import pytest
 
 import capray
 from capray.errors import InputWarning
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 

@@ -158,7 +158,7 @@ def run(folder, **more):
 
 
 def test_results_embed_their_latency_tables_and_reproduce_without_the_file(measured):
-    digest, _ = run(measured)
+    digest = run(measured).digest()
     (measured / "cdf.csv").unlink()  # as on a colleague's machine
     assert reproduce_directory(measured / "out", "local", None, True) == 0
     latency = Results(measured / "out").manifest()["spec"]["base"]["link"]["latency"]
@@ -167,12 +167,12 @@ def test_results_embed_their_latency_tables_and_reproduce_without_the_file(measu
 
 
 def test_a_changed_latency_table_requires_a_fresh_sweep(measured):
-    first, _ = run(measured)
-    assert run(measured)[0] == first
+    first = run(measured).digest()
+    assert run(measured).digest() == first
     (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
     with pytest.raises(InputError, match=r"points\[1\]\[1\] is 4000 in the stored.*fresh=True"):
         run(measured)
-    assert run(measured, fresh=True)[0] != first
+    assert run(measured, fresh=True).digest() != first
 
 
 def as_released(directory):
@@ -188,9 +188,9 @@ def test_a_directory_of_an_earlier_version_resumes_only_if_its_inputs_are_unchan
     measured, monkeypatch
 ):
     monkeypatch.chdir(measured)
-    digest, _ = run(measured)
+    digest = run(measured).digest()
     as_released(measured / "out")
-    assert run(measured)[0] == digest
+    assert run(measured).digest() == digest
     as_released(measured / "out")
     (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
     with pytest.raises(InputError, match="give different results now.*fresh=True"):
@@ -198,9 +198,9 @@ def test_a_directory_of_an_earlier_version_resumes_only_if_its_inputs_are_unchan
 
 
 def test_after_capray_changes_a_stored_trial_is_rerun_and_compared(measured, monkeypatch):
-    digest, _ = run(measured)
+    digest = run(measured).digest()
     monkeypatch.setattr(provenance, "capray_source_digest", lambda: "another")
-    assert run(measured)[0] == digest
+    assert run(measured).digest() == digest
     trials = measured / "out/trials.jsonl"
     trials.write_text(trials.read_text().replace('"availability": 1.0', '"availability": 0.5'))
     monkeypatch.setattr(provenance, "capray_source_digest", lambda: "a third")

@@ -92,5 +92,5 @@ def test_overlapping_grids_cause_a_warning_only_if_trials_are_lost(first, second
 def test_a_sweep_with_a_hidden_grid_warns_and_runs_the_first_grid(tmp_path):
     grids = [{"nodes": [3], "durations": ["1s"], "shape": it} for it in ("isolate", "halves")]
     with pytest.warns(InputWarning, match="grid 2 does not run 'a' with 3 nodes"):
-        _, rows = capray.run_sweep(sweep_with(seeds=1, grids=grids), tmp_path, "local")
+        rows = capray.run_sweep(sweep_with(seeds=1, grids=grids), tmp_path, "local").ordered()
     assert [row["shape"] for row in rows] == ["isolate"]

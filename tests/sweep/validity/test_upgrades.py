@@ -22,8 +22,8 @@ from capray.errors import InputWarning
 from capray.measures import corrections
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.scenario.scenario import from_dict
-from capray.sweep import run
 from capray.sweep.results import ResultsWriter
+from capray.sweep.running import trial_rows
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.storage.stored_columns import from_stored
 from capray.sweep.validity import model_corrections, provenance
@@ -56,9 +56,9 @@ def simulated(tmp_path, monkeypatch):
         correction = kind(table.REVISION, (subject,), "A rule.", lambda it: bool(it.faults))
         monkeypatch.setattr(f"capray.sweep.validity.corrections.{name}_CORRECTIONS", (correction,))
     records = []
-    read = run.trial_data_of
+    read = trial_rows.trial_data_of
     monkeypatch.setattr(
-        run, "trial_data_of", lambda it, needs: records.append(it) or read(it, needs)
+        trial_rows, "trial_data_of", lambda it, needs: records.append(it) or read(it, needs)
     )
     return records
 
@@ -74,14 +74,14 @@ def edit_manifest(**fields):
 
 def store_old_results(wrong, sweep=SWEEP, **fields):
     """Store the results of an earlier release, in which seed 1 of one point has `wrong` values."""
-    build_row = run.build_default_row
+    build_row = trial_rows.build_default_row
 
     def build_old_row(scenario, record):
         is_wrong = record.seed == 1 and scenario.faults
         return build_row(scenario, record) | (wrong if is_wrong else {})
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(run, "build_default_row", build_old_row)
+        patch.setattr(trial_rows, "build_default_row", build_old_row)
         results = start(sweep=sweep)
     edit_manifest(**{"version": "0.9.0", "models_revision": 1, "metrics_revision": 5, **fields})
     return results.manifest()["digest"], results.rows()
@@ -89,10 +89,10 @@ def store_old_results(wrong, sweep=SWEEP, **fields):
 
 def edit_model(monkeypatch, is_changed):
     """Pretend that an edit of capray changes the trials for whose scenario and seed `is_changed` holds."""
-    build_row = run.build_default_row
+    build_row = trial_rows.build_default_row
     monkeypatch.setattr(provenance, "capray_source_digest", lambda: "edited")
     monkeypatch.setattr(
-        run,
+        trial_rows,
         "build_default_row",
         lambda it, record: (
             build_row(it, record) | (WRONG_MODEL if is_changed(it, record.seed) else {})
@@ -120,7 +120,7 @@ def test_all_commands_name_a_correction_and_only_the_sweep_stores_it(
     wrong, rule, simulated, capsys
 ):
     old_digest, old_rows = store_old_results(wrong)
-    new_digest, _ = start("fresh")
+    new_digest = start("fresh").digest()
     for sides in (("out", "fresh"), ("fresh", "out")):
         comparison = compare_results(*sides, ["availability"])
         assert [it["duration"] for it in comparison.values if it["corrected"]] == ["100ms"]
@@ -171,7 +171,7 @@ def test_an_interrupted_correction_loses_no_row(monkeypatch, capsys, step):
     assert read_superseded() == old_rows[-1:]
     assert old_digest in capsys.readouterr().err
     assert not Results("out").complete()
-    assert start()[0] == start("fresh")[0]
+    assert start().digest() == start("fresh").digest()
     assert read_superseded() == old_rows[-1:]
 
 

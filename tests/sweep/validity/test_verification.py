@@ -16,7 +16,7 @@ from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray.commands.reproduce import check_stored_sweep
 from capray.policies import load
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.sweep import run
+from capray.sweep.running import trial_rows
 from capray.sweep.running.progress import ProgressLine
 from capray.sweep.validity import model_corrections, provenance, upgrade_sample
 from capray.user_files.private_inputs import script_options_as_inputs
@@ -78,9 +78,9 @@ def start(sweep, directory="out", engine="local", **options):
 def count_trials(monkeypatch):
     """Return a function that starts a sweep, and returns the number of trials that it simulated."""
     records = []
-    read = run.trial_data_of
+    read = trial_rows.trial_data_of
     monkeypatch.setattr(
-        run, "trial_data_of", lambda it, needs: records.append(it) or read(it, needs)
+        trial_rows, "trial_data_of", lambda it, needs: records.append(it) or read(it, needs)
     )
 
     def count(sweep, **options):
@@ -158,7 +158,7 @@ def test_the_results_of_a_later_release_are_all_verified(count_trials, monkeypat
 @pytest.mark.extended
 @pytest.mark.parametrize("engine", ["tasks", "mixed"])
 def test_verification_runs_on_the_chosen_engine(shared_ray, monkeypatch, engine):
-    digest, _ = start(BUILT_IN)
+    digest = start(BUILT_IN).digest()
     upgrade(monkeypatch, "second", "crdt")
     sites = []
     run_jobs = Engine.run_and_report_where_jobs_ran
@@ -169,7 +169,7 @@ def test_verification_runs_on_the_chosen_engine(shared_ray, monkeypatch, engine)
             yield result, site
 
     monkeypatch.setattr(Engine, "run_and_report_where_jobs_ran", record_sites)
-    assert start(BUILT_IN, engine=engine)[0] == digest
+    assert start(BUILT_IN, engine=engine).digest() == digest
     assert sites == ["tasks"] * 8
 
 

@@ -16,7 +16,7 @@ from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import Sweep
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 from capray.sweep.study_framework.measured_vs_published import REAL_SERVERS, Answer
 
 # The digests of the scenarios that repeat the real runs.

@@ -36,7 +36,7 @@ from capray.policies.display_names import spell_out_policy
 from capray.policies.profiles import profile_of
 from capray.summaries.curves.configuration_styles import LineStyle
 from capray.sweep.grid import Sweep
-from capray.sweep.run import build_sweep_manifest
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by, render_html_table

@@ -12,7 +12,7 @@ from capray.measures.readings import Kind, Reading, flag_metric_of, is_needed_fo
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 from capray.sweep.study_framework.measured_vs_published import Answer
 from capray.sweep.study_framework.trial_readings import read_trial
 

@@ -10,7 +10,7 @@ from capray.measures.readings import Reading
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 from capray.sweep.study_framework.trial_readings import as_reading
 
 SHARES = (

@@ -42,8 +42,8 @@ from capray.ray_actors.engines.engine import ENGINES
 from capray.ray_actors.engines.ray_session import RaySession
 from capray.scenario.scenario import Scenario
 from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
-from capray.sweep.run import Progress
 from capray.sweep.running.cluster_notes import report_cluster_use
+from capray.sweep.running.progress import SILENT, Progress, ProgressObserver
 from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,
@@ -172,13 +172,13 @@ class _BatchRerunner(TrialRerunner):
     """Verifies stored batches on the chosen engine."""
 
     def __init__(
-        self, jobs: dict[str, Job], engine: str, address: str | None, progress: Progress | None
+        self, jobs: dict[str, Job], engine: str, address: str | None, observer: ProgressObserver
     ) -> None:
         super().__init__(lambda row: batch_row(*jobs[row["key"]]))
         self.jobs = jobs
         self.engine = engine
         self.address = address
-        self.progress = progress
+        self.observer = observer
 
     def scenario_of(self, row: Row) -> Scenario:
         return scenario_of(self.jobs[row["key"]].setup)
@@ -193,7 +193,7 @@ def run_study(
     directory: Path,
     engine: str,
     address: str | None = None,
-    progress: Progress | None = None,
+    observer: ProgressObserver = SILENT,
     command: str = "",
     fresh: bool = False,
 ) -> tuple[str, list[Row]]:
@@ -209,15 +209,14 @@ def run_study(
         KIND, study.name, engine, command, spec, **published, **build_provenance(())
     )
     results, jobs = ResultsWriter(directory), {key_of(job): job for job in study.jobs()}
-    rerunner = _BatchRerunner(jobs, engine, address, progress)
-    progress = progress or (lambda *_: None)
-    session = RaySession(address, False, getattr(progress, "show_status", None))
+    rerunner = _BatchRerunner(jobs, engine, address, observer)
+    session = RaySession(address, False, observer.show_status)
     with (
         results.writing(manifest, rerunner, fresh) as rows,
         report_cluster_use(session, results.path, rows),
     ):
         done, messages = {row["key"] for row in rows}, 0
-        progress(len(rows), len(jobs), messages, None)
+        observer.show(Progress(len(rows), len(jobs), reused=len(done)))
         left = [job for key, job in jobs.items() if key not in done]
         is_current = not left and results.manifest().get("published") == published["published"]
         if is_current and (digest := results.digest_if_complete(manifest, len(rows))):
@@ -226,7 +225,7 @@ def run_study(
             results.append(row)
             rows.append(row)
             messages += row["messages"]
-            progress(len(rows), len(jobs), messages, row)
+            observer.show(Progress(len(rows), len(jobs), messages, row, reused=len(done)))
         results.sort_rows(results.index())
         return results.finish(manifest, rows), sort_rows_by_key(rows)
 

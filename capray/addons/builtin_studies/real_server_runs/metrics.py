@@ -17,7 +17,7 @@ from capray.measures.service.availability import failover_columns
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 
 # How long after the heal the real runs began to count recovery (see LIFTING_US in the script).
 COUNTED_LATE_US = 13_700

@@ -22,7 +22,7 @@ from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import Sweep
-from capray.sweep.run import build_default_row
+from capray.sweep.running.trial_rows import build_default_row
 from capray.sweep.study_framework.measured_vs_published import Answer
 
 TICK, LIMIT = "2s", 5  # The defaults in zoo_sample.cfg of ZooKeeper 3.8.

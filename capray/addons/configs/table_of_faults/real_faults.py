@@ -208,7 +208,7 @@ class RealFaultRun:
         """
         stage, rows = "Running the faults on real servers", list(self.rows)
         self.progress(stage, 0, len(rows))
-        endings = self.real_engine.run_and_report_where_jobs_ran(self.jobs, _measure_real_trial)
+        endings = self.real_engine.run(self.jobs, _measure_real_trial)
         for done, ((number, metrics, _), _) in enumerate(endings, 1):
             if isinstance(metrics, TrialFailure):
                 name = rows[number].fault.name

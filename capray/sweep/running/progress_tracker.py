@@ -1,4 +1,4 @@
-"""Estimate how much of a sweep's work is left, for the remaining time in the progress line.
+"""Count a sweep's finished trials and estimate the remaining work, for the progress display.
 
 A scenario alone says little about a trial's cost. A large cluster may send messages between all pairs
 of nodes, or reject every request and cost less than a small one. Each seed also starts with the trials
@@ -10,9 +10,53 @@ from collections import Counter
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row
-from capray.ray_actors.jobs.trial_jobs import estimate_trial_cost
+from capray.ray_actors.jobs.trial_jobs import Job, Site, estimate_trial_cost
 from capray.scenario.scenario import Scenario
+from capray.sweep.running.progress import Progress, ProgressObserver
+from capray.sweep.running.stages import Stage
+from capray.sweep.running.stored_sweep import StoredSweep
 from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
+
+
+class ProgressTracker:
+    """Sends a sweep's `Progress` to an observer, at the start of a stage and after each trial."""
+
+    def __init__(self, stored: StoredSweep, observer: ProgressObserver) -> None:
+        self.stored = stored
+        self.observer = observer
+        self.total = 0
+        self.messages = 0
+        self.awaiting_actors: set[int] = set()
+        self.work = WorkLeft()
+
+    def begin_stage(self, stage: Stage, jobs: list[Job], repeated: list[Job]) -> None:
+        """Add a stage, of which `jobs` will run, and `repeated` will run again on actors."""
+        self.total += sum(map(len, stage.places))
+        self._show(None)
+        self.awaiting_actors = {job.key for job in repeated}
+        self.work.begin_stage(job.scenario for job in jobs)
+
+    def count(self, job: Job, row: Row, site: Site) -> None:
+        """Count a result of `job`, whose `row` is empty if the trial has failed."""
+        if not site.awaits_actors:
+            self.awaiting_actors.discard(job.key)
+            self.work.finish(job.scenario, row)
+        self.messages += row.get("messages") or 0
+        self._show(row)
+
+    def _show(self, newest: Row | None) -> None:
+        progress = Progress(
+            len(self.stored.index),
+            self.total,
+            self.messages,
+            newest,
+            self.stored.failed,
+            self.stored.reused,
+            len(self.awaiting_actors),
+            self.work.done,
+            self.work.total,
+        )
+        self.observer.show(progress)
 
 
 class WorkLeft:

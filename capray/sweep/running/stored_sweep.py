@@ -1,0 +1,243 @@
+"""Keep the results directory of a running sweep up to date.
+
+Finished rows do not stay in memory, apart from bookkeeping such as their keys and file offsets.
+"""
+
+import re
+from collections.abc import Callable
+from typing import Any, cast
+
+from capray.common.plain_data import Row
+from capray.common.theme import format_count
+from capray.errors import (
+    TrialFailure,
+    TrialsFailed,
+    print_note,
+)
+from capray.measures.measure import find_column
+from capray.ray_actors.cluster.worker_bootstrap import MISSING_FILE_REMEDY
+from capray.ray_actors.jobs.trial_jobs import (
+    Job,
+    Outcome,
+    Site,
+)
+from capray.sweep.grid import (
+    Point,
+    Sweep,
+    build_trial_scenario,
+    coordinates,
+    points,
+    sweep_to_dict,
+    trial_key,
+)
+from capray.sweep.results import LazyRows, ResultsWriter, new_manifest
+from capray.sweep.running.trial_locations import RanOnLog
+from capray.sweep.running.trial_replay import replay_command
+from capray.sweep.specification.axes import is_field_of_link
+from capray.sweep.specification.study_registry import load_study
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.old_files import SUPERSEDED_FILE
+from capray.sweep.storage.old_sweeps import (
+    engine_of_unlogged_trials,
+)
+from capray.sweep.storage.rows import digest as digest_rows
+from capray.sweep.validity.corrections import describe_corrections
+from capray.sweep.validity.provenance import build_provenance
+from capray.sweep.validity.superseded_rows import note_digests, note_superseded_rows, supersede_rows
+from capray.sweep.validity.verification import TrialRerunner
+
+MISSING_FILE_ERROR = re.compile("FileNotFoundError|ModuleNotFoundError|No such file")
+
+
+def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> Manifest:
+    """Build the manifest of a sweep's results directory."""
+    spec = {
+        name: value
+        for name, value in sweep_to_dict(sweep).items()
+        if name not in ("until", "study", "measures") or value
+    }
+    provenance = build_provenance((variant.policy for variant in sweep.variants), spec)
+    manifest = new_manifest("sweep", sweep.name, engine, command, spec, **provenance)
+    manifest["defaults_revision"] = sweep.defaults_revision
+    if labels := _list_labels_without_tcp(sweep):
+        manifest["labels_without_tcp"] = labels  # A reader never imports a custom policy.
+    if sweep.study and (titles := load_study(sweep.study).titles):
+        manifest["metric_titles"] = dict(titles)  # A reader of the results never runs the study.
+    return manifest
+
+
+def _list_labels_without_tcp(sweep: Sweep) -> list[str]:
+    """Return the labels of the configurations whose nodes exchange datagrams."""
+    axes = {name for grid in sweep.grids for name in grid.over}
+    of_link = [name for name in axes if name.endswith("link") or is_field_of_link(name)]
+    transports: dict[tuple[str, int, str], str] = {}
+    labels = []
+    for label, point in {point.variant.label: point for point in points(sweep)}.items():
+        # Other axes cannot change the transport, and may have thousands of combinations.
+        key = point.line, id(point.base), repr([point.over.get(name) for name in of_link])
+        if key not in transports:
+            transports[key] = build_trial_scenario(sweep, point, sweep.first_seed).transport
+        if transports[key] != "tcp":
+            labels.append(label)
+    return labels
+
+
+class StoredSweep:
+    """The trials of a sweep in a directory that `ResultsWriter.open_for_writing` has opened.
+
+    Call `resume`, then `begin_stage` and `append` for each stage with missing trials, and `finish`.
+    """
+
+    def __init__(
+        self, sweep: Sweep, results: ResultsWriter, manifest: Manifest, index: dict[str, int]
+    ) -> None:
+        self.sweep = sweep
+        self.results = results
+        self.manifest = manifest
+        self.index = index
+        self.log = RanOnLog(results.path)
+        self.stored_manifest = results.manifest()
+        self.reused = len(index)  # The rows of earlier runs that no correction has replaced.
+        self.uncorrected_digest = ""  # The digest before `resume`, if that has replaced rows.
+        self.surplus: set[str] = set()  # The keys of the rows that no stage has needed so far.
+        self.has_run_trials = False
+        self.failed = 0
+        self.first_error = ""  # The last line of the first failed trial's error.
+        self.has_worker_lacked_file = False
+        self.stopping_values: dict[str, Any] = {}  # The stopping rule's metric, by trial key.
+
+    def resume(self, reruns: TrialRerunner) -> None:
+        """Take over the rows of earlier runs, and replace those that a correction has changed.
+
+        `reruns` has computed the new rows, when the directory was opened. The old rows move to
+        superseded.jsonl.
+        """
+        stored = LazyRows(self.results.trials_path, self.index)
+        for row in stored if self.sweep.until else ():
+            self._remember_stopping_value(row)
+        if (verified := self.results.verification) and verified.corrections:
+            # A real trial on a busy machine may have been set aside since its verification.
+            rows = {key: row for key, row in verified.replacements.items() if key in self.index}
+            self.uncorrected_digest = digest_rows(stored)
+            rules = describe_corrections(verified.corrections)
+            note_superseded_rows(self.results, len(rows), len(self.index), rules)
+            self._log_reused_trials()
+            supersede_rows(self.results, self.index, list(rows), self.manifest)
+            self.reused = len(self.index)
+            for key, row in rows.items():
+                if key in reruns.sites:  # A real trial was only measured again.
+                    self.log.add([key], reruns.sites[key], row["nodes"])
+                self._append_row(row)
+        # With corrected values, a point may need fewer seeds than it has.
+        if self.sweep.until and (self.results.path / SUPERSEDED_FILE).exists():
+            self.surplus = set(self.index)
+
+    def claim(self, keys: list[str]) -> bool:
+        """Note that the sweep needs the rows with these keys, and return whether all are stored."""
+        self.surplus.difference_update(keys)
+        return all(key in self.index for key in keys)
+
+    def begin_stage(self) -> None:
+        """Prepare the directory for new trials, which include those that failed in earlier runs."""
+        self.has_run_trials = True
+        self._log_reused_trials()
+        if not self.failed:
+            self.results.clear_failures()
+            self.results.update_manifest(self.manifest)
+
+    def append(self, job: Job, sharing: list[Point], outcome: Outcome, site: Site) -> Row:
+        """Store the metrics or the error of a trial for each of the points `sharing` it.
+
+        Returns the trial's result row, or {} if the trial failed.
+        """
+        places = [coordinates(self.sweep, point, job.scenario, job.seed) for point in sharing]
+        keys = [place["key"] for place in places]
+        if isinstance(outcome, TrialFailure):
+            # The trial has a preliminary row if only its second run has failed or disagreed.
+            self.results.remove_rows(self.index, keys)
+            self._record_failure(places, outcome)
+            if site.kind in ("tasks", "actors") and MISSING_FILE_ERROR.search(outcome):
+                self.has_worker_lacked_file = True
+            return {}
+        # The log comes first, so that a kill cannot leave a preliminary row that looks final.
+        self.log.add(keys, site, job.scenario.nodes)
+        for place in places:
+            if place["key"] not in self.index:
+                self._append_row({**place, **outcome})
+        return {**places[-1], **outcome}
+
+    def _log_reused_trials(self) -> None:
+        """Complete ran_on.jsonl, the log of where each trial ran, for previously stored trials.
+
+        The missing lines are derived from the stored manifest.
+        """
+        self.log.restore_from_totals(self.index, self.stored_manifest)
+        self.log.add_unlogged_trials(self.index, engine_of_unlogged_trials(self.stored_manifest))
+
+    def raise_if_trials_failed(self, total: int) -> None:
+        """Raise TrialsFailed with the first error, if any of the `total` trials has failed."""
+        if self.failed:
+            kept = f"{len(self.index)} {'trial is' if len(self.index) == 1 else 'trials are'} kept"
+            raise TrialsFailed(
+                f"{self.failed:,} of {format_count(total, 'trial')} failed, the first with "
+                f"{self.first_error!r} ({self.results.failures_path} has a command that replays "
+                f"each failure); the other {kept}"
+                + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")
+            )
+
+    def finish(self, ended: Callable[[], None]) -> None:
+        """Write the sweep's final manifest and tables, unless the directory already has them.
+
+        The callback `ended` runs before the tables of new results are written.
+        """
+        if self.surplus:
+            print_note(
+                f"Moving {len(self.surplus):,} more of the stored trials to {SUPERSEDED_FILE}, "
+                "because the corrected results need fewer seeds."
+            )
+            supersede_rows(self.results, self.index, list(self.surplus), self.manifest)
+        if self.has_run_trials or not self.results.digest_if_complete(
+            self.manifest, len(self.index)
+        ):
+            self._log_reused_trials()
+            self.results.sort_rows(self.index)
+            counts = self.log.count_trials_by_where_they_ran(self.index)
+            manifest = cast(Manifest, {**self.manifest, **counts})
+            self.results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
+            ended()
+            self.results.finish(manifest)
+        else:
+            ended()
+        if self.uncorrected_digest:
+            note_digests(self.uncorrected_digest, self.results.digest())
+
+    def _record_failure(self, places: list[Row], failure: TrialFailure) -> None:
+        """Write a trial's error to failures.jsonl, with a shell command that replays the trial.
+
+        `places` identifies the grid points that share the trial, and each of them gets a line.
+        """
+        for place in places:
+            replay = replay_command(self.manifest, place, self.results.path)
+            self.results.append_failure({**place, "error": str(failure), "replay": replay})
+        self.failed += len(places)
+        self.first_error = self.first_error or failure.reason
+
+    def _append_row(self, row: Row) -> None:
+        """Append a result row to trials.jsonl, and remember its byte offset in that file."""
+        self.index[row["key"]] = self.results.append(row)
+        self._remember_stopping_value(row)
+
+    def _remember_stopping_value(self, row: Row) -> None:
+        """Remember a trial's value of the metric that decides whether the sweep adds more seeds."""
+        if self.sweep.until:
+            self.stopping_values[row["key"]] = row.get(find_column(self.sweep.until.measure, row))
+
+    def has_enough_seeds(self, point: Point, seeds: int) -> bool:
+        """Return whether a grid point that has run `seeds` seeds needs no more under `Sweep.until`.
+
+        That rule adds seeds until a confidence interval is narrow enough or a limit is reached.
+        """
+        assert self.sweep.until is not None
+        first = self.sweep.first_seed + point.variant.seed_offset
+        keys = [trial_key(point, seed) for seed in range(first, first + seeds)]
+        return self.sweep.until.has_enough_seeds([self.stopping_values.get(key) for key in keys])
