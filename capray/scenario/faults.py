@@ -13,9 +13,7 @@ import msgspec
 
 from capray.errors import InputError, describe_failed_checks, invalid_value, show_us
 from capray.replica import MINUTE, Stream
-from capray.scenario.fault_kinds import KINDS, FaultKind, kind_named
-from capray.scenario.fault_kinds import RECEIVED as RECEIVED  # noqa: PLC0414
-from capray.scenario.fault_kinds import load_user_fault_kind as load_user_fault_kind  # noqa: PLC0414
+from capray.scenario.fault_kinds import KINDS, FaultKind, kind_named, load_user_fault_kind
 from capray.scenario.fault_triggers import ROLE, trigger_problems
 from capray.scenario.latency.distributions import (
     AnyDistribution,

@@ -3,7 +3,8 @@ and 10."""
 
 from typing import Any
 
-from capray.policies.common.sql_driver import Driver, PendingQuery, Ready, Result
+from capray.policies.common.sql_driver import Driver, PendingQuery
+from capray.policies.common.sql_messages import Ready, Result
 from capray.policies.rdbms.replica import Flushed, Rdbms
 from capray.replica import Request
 

@@ -35,7 +35,7 @@ from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.checkers.specs.builtin import model_named
 from capray.measures.checkers.verdict import Evidence, Status, Verdict, require_success
 from capray.measures.checkers.weak.causal import check_causal_levels, check_pram
-from capray.measures.checkers.weak.eventual import check_eventual as check_eventual  # noqa: PLC0414
+from capray.measures.checkers.weak.eventual import check_eventual
 from capray.measures.checkers.weak.sequential import check_sequential, version_order
 from capray.measures.checkers.weak.sessions import sessions_verdicts
 from capray.measures.consistency.commuting import check_commuting_trial, infer_set_or_counter

@@ -26,9 +26,8 @@ from capray.addons.searching.claims import (
     needs_quiescence,
 )
 from capray.addons.searching.evaluate import REST_US, RUNS, ClaimChecker, run, run_and_check_claim
-from capray.addons.searching.finished_trial import SETTLED_US, FinishedTrial, Undecided
-from capray.addons.searching.generate import EVENT, Schedule
-from capray.addons.searching.generate import parse_scenario_quietly as parse_scenario_quietly  # noqa: PLC0414 (others take it from here)
+from capray.addons.searching.finished_trial import FinishedTrial, Undecided
+from capray.addons.searching.generate import EVENT, Schedule, parse_scenario_quietly
 from capray.addons.searching.invariant_monitor import InvariantMonitor
 from capray.addons.searching.shrink import shrink
 from capray.addons.searching.story_conversion import (
@@ -45,6 +44,7 @@ from capray.common.plain_data import Raw
 from capray.errors import InputError, quote, show_us
 from capray.explaining.trial.unreported_writes import describe_unreported_writes
 from capray.explaining.violation.one_sentence import name_nodes
+from capray.measures.inputs.final_reads import SETTLED_US
 from capray.measures.story_expectations import ExpectationResult
 from capray.policies import POLICIES
 from capray.replica import SECOND

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from capray.addons.guarantees.trial_levels import has_merge_versions
 from capray.measures.checkers.value_equality import canonical
-from capray.measures.inputs.final_reads import SETTLED_US as SETTLED_US  # noqa: PLC0414
 from capray.measures.inputs.final_reads import mark_final_reads
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import TrialData

@@ -9,12 +9,8 @@ from collections.abc import Mapping, Sequence
 
 from capray.common.theme import LIGHT, format_count
 from capray.explaining.trial.faults import fault_wording
-from capray.explaining.trial.summary import (
-    RequestOutcome,
-    TrialSummary,
-    describe_trial,
-    find_outcome_phases,
-)
+from capray.explaining.trial.request_tallies import RequestOutcome
+from capray.explaining.trial.summary import TrialSummary, describe_trial, find_outcome_phases
 from capray.measures.side_names import name_side
 from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 from capray.record.record import FaultWindow

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.common.sql_driver import Ready, Startup
+from capray.policies.common.sql_messages import Ready, Startup
 from capray.policies.postgres.server import STANDBY, WAL_FULL, Server
 from capray.policies.postgres.wal import StartReplication, Wal
 

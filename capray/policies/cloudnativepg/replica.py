@@ -52,7 +52,8 @@ from capray.policies.cloudnativepg.recovery import node_work
 from capray.policies.cloudnativepg.service import ServiceDriver, ServiceReceiver
 from capray.policies.cloudnativepg.settings import CloudNativePgSettings
 from capray.policies.common.generator_threads import Thread, Threads, Wait
-from capray.policies.common.sql_driver import NO_RESPONSE, REFUSED, Ready, Result
+from capray.policies.common.sql_driver import NO_RESPONSE, REFUSED
+from capray.policies.common.sql_messages import Ready, Result
 from capray.policies.postgres.backup import Backup, Fetch, Part, backup_connection_name
 from capray.policies.postgres.receiver import IDLE
 from capray.policies.postgres.server import MESSAGES, READ_WRITE, STANDBY, STOPPED

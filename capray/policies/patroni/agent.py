@@ -25,12 +25,12 @@ from capray.policies.patroni.etcd_client import Client, Unreachable
 from capray.policies.patroni.etcd_keyspace import Delete, Put
 from capray.policies.patroni.etcd_member import Answered, Changed
 from capray.policies.patroni.handover import HEAD_START_US, Handover
-from capray.policies.patroni.managed_postgres import STARTING, STOPPED, Instance
+from capray.policies.patroni.managed_postgres import STARTING, Instance
 from capray.policies.patroni.members import FAILSAFE, LEADER, STATUS, Look, Looked, Members
 from capray.policies.patroni.settings import PatroniSettings
 from capray.policies.patroni.synchronous import SynchronousMode
 from capray.policies.postgres.backup import RECORD_BYTES, STOPPED_FOR_GOOD, Backup, Fetch, Part
-from capray.policies.postgres.server import PRIMARY, PROMOTING
+from capray.policies.postgres.server import PRIMARY, PROMOTING, STOPPED
 from capray.replica import Message
 
 if TYPE_CHECKING:

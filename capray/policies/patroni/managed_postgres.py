@@ -12,9 +12,15 @@ from typing import TYPE_CHECKING, Any
 
 from capray.policies.common.generator_threads import Thread, Wait
 from capray.policies.common.sql_driver import TERMINATED
-from capray.policies.postgres.server import PRIMARY, PROMOTING, STANDBY, WAL_FULL, Server
-from capray.policies.postgres.server import STOPPED as STOPPED  # noqa: PLC0414
-from capray.policies.postgres.server import STOPPING as STOPPING  # noqa: PLC0414
+from capray.policies.postgres.server import (
+    PRIMARY,
+    PROMOTING,
+    STANDBY,
+    STOPPED,
+    STOPPING,
+    WAL_FULL,
+    Server,
+)
 from capray.policies.postgres.standby_names import Names
 from capray.policies.postgres.wal import (
     Fork,

@@ -17,7 +17,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from capray.policies.common.sql_driver import TERMINATED, Cancel, Result
+from capray.policies.common.sql_driver import TERMINATED
+from capray.policies.common.sql_messages import Cancel, Result
 from capray.policies.common.transactions.database import Database
 from capray.policies.common.transactions.mvcc_table import Commit
 from capray.policies.postgres.replay import REPLAY_US, sample_wakeup_delay_us

@@ -43,7 +43,8 @@ Simplifications:
 from typing import Any, ClassVar
 
 from capray.policies.common.generator_threads import Thread, Threads, sleep
-from capray.policies.common.sql_driver import NO_RESPONSE, Driver, Ready, Result
+from capray.policies.common.sql_driver import NO_RESPONSE, Driver
+from capray.policies.common.sql_messages import Ready, Result
 from capray.policies.postgres import backup, repmgr, switchover
 from capray.policies.postgres.backup import STOPPED_FOR_GOOD, Backup, Fetch, Part, Stop
 from capray.policies.postgres.recovery import server_work

@@ -16,17 +16,8 @@ Sources: PostgreSQL manual 27.2 (log shipping), 27.3 (failover), 26.3.5 (timelin
 from collections.abc import Callable
 from typing import Any
 
-from capray.policies.common.sql_driver import (
-    READ_ONLY,
-    REFUSED,
-    TERMINATED,
-    Cancel,
-    Ready,
-    Result,
-    Select,
-    Startup,
-    Update,
-)
+from capray.policies.common.sql_driver import READ_ONLY, REFUSED, TERMINATED
+from capray.policies.common.sql_messages import Cancel, Ready, Result, Select, Startup, Update
 from capray.policies.postgres import wal
 from capray.policies.postgres.advisory import AdvisoryLocks
 from capray.policies.postgres.commit_path import CALLER, Sessions

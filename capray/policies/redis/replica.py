@@ -52,15 +52,8 @@ from typing import Any, ClassVar
 from mypy_extensions import mypyc_attr
 
 from capray.policies.common.expiring_keys import unexpired_value, written_value
-from capray.policies.common.sql_driver import (
-    NO_RESPONSE,
-    Pool,
-    Ready,
-    Result,
-    Select,
-    Startup,
-    Update,
-)
+from capray.policies.common.sql_driver import NO_RESPONSE, Pool
+from capray.policies.common.sql_messages import Ready, Result, Select, Startup, Update
 from capray.policies.redis.membership_changes import Members
 from capray.policies.redis.messages import (
     MESSAGES,

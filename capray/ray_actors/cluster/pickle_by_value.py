@@ -21,8 +21,7 @@ import msgspec
 
 from capray.common.module_loads import count_edits
 from capray.errors import InputError, print_note
-from capray.scenario.fault_kinds import KINDS, kind_named
-from capray.scenario.faults import RECEIVED, load_user_fault_kind
+from capray.scenario.fault_kinds import KINDS, RECEIVED, kind_named, load_user_fault_kind
 from capray.scenario.scenario import VALIDATED, Scenario
 from capray.user_files.module_files import is_user_module
 from capray.user_files.sent_files import Delivery, current_delivery

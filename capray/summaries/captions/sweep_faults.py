@@ -9,8 +9,9 @@ from collections.abc import Iterator, Sequence
 from capray.common.theme import format_duration
 from capray.explaining.trial.faults import fault_wording
 from capray.record.record import FaultWindow
+from capray.scenario.partition_shapes import needs_zones
 from capray.sweep.grid import points, sweep_from_manifest
-from capray.sweep.specification.partition_side_sizes import certain_side_sizes, needs_zones
+from capray.sweep.specification.partition_side_sizes import certain_side_sizes
 from capray.sweep.specification.workload_and_faults import LEADER_ZONE, planned_fault_windows
 from capray.sweep.storage.manifest import Manifest
 

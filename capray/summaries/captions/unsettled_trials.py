@@ -13,8 +13,13 @@ from capray.common.theme import (
     format_count,
     name_or_count_configurations,
 )
-from capray.measures.readings import GROWTH_NOTE as GROWTH_NOTE  # noqa: PLC0414  # Scripts import it here.
-from capray.measures.readings import Kind, Metrics, is_unsettled, mark_bound, read_or_provable
+from capray.measures.readings import (
+    Kind,
+    Metrics,
+    is_unsettled,
+    mark_bound,
+    read_or_provable,
+)
 from capray.summaries.points.plot_series import names_by_label
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 

@@ -13,9 +13,9 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_duration
 from capray.errors import InputError
 from capray.policies.profiles import registered_profile
+from capray.scenario.partition_shapes import needs_zones
 from capray.summaries.curves.axes import DURATION, NODES, CurveAxis, Tick
 from capray.sweep.grid import build_trial_scenario, points, sweep_from_manifest
-from capray.sweep.specification.partition_side_sizes import needs_zones
 from capray.sweep.specification.point_key import place_of_row
 
 if TYPE_CHECKING:

@@ -21,10 +21,10 @@ from capray.scenario.partition_shapes import (
     Pairs,
     ResolvedPartition,
     named_shape,
+    needs_zones,
     resolve,
     shape_problems,
 )
-from capray.scenario.partition_shapes import needs_zones as needs_zones  # noqa: PLC0414
 from capray.scenario.zones import ZONE_NAMES
 
 

@@ -16,7 +16,7 @@ from capray.errors import NOTED
 from capray.measures.corrections import REVISION
 from capray.ray_actors.cluster.pickle_by_value import note_file_contents
 from capray.replica.user_modules import MAIN
-from capray.scenario.faults import load_user_fault_kind
+from capray.scenario.fault_kinds import load_user_fault_kind
 from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario
 from capray.sweep.specification.study_registry import import_study_module

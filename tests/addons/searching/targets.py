@@ -26,7 +26,6 @@ from typing import Any, NamedTuple
 from broken.table import BUGS, Bug, broken_claims
 
 from capray.addons.searching.claims import CLAIMS
-from capray.addons.searching.counterexample import parse_scenario_quietly
 from capray.addons.searching.default_claims import Promises
 from capray.addons.searching.evaluate import ClaimChecker
 from capray.addons.searching.finished_trial import FinishedTrial
@@ -38,6 +37,7 @@ from capray.addons.searching.generate import (
     SearchSpace,
     build_search_space,
     generate_schedule,
+    parse_scenario_quietly,
     pick_random,
 )
 from capray.addons.searching.guided_search import Search

@@ -5,7 +5,6 @@ from contextlib import suppress
 import pytest
 from support.extended import extended
 
-from capray.addons.searching.counterexample import parse_scenario_quietly
 from capray.addons.searching.generate import (
     FAULTS,
     LENGTHS_S,
@@ -13,6 +12,7 @@ from capray.addons.searching.generate import (
     build_search_space,
     generate_schedule,
     mutate_schedule,
+    parse_scenario_quietly,
     require_modelled_faults,
 )
 from capray.addons.searching.shrink import shrink

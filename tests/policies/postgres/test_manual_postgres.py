@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from support.postgres_cluster import S, log_lines, send_request
 
-from capray.policies.common.sql_driver import READ_ONLY, Update
+from capray.policies.common.sql_driver import READ_ONLY
+from capray.policies.common.sql_messages import Update
 from capray.policies.postgres.replica import Postgres, PostgresSettings
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault

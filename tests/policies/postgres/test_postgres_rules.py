@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from support.postgres_cluster import S, send_request
 
-from capray.policies.common.sql_driver import Update
+from capray.policies.common.sql_messages import Update
 from capray.policies.postgres.receiver import STREAMS
 from capray.policies.postgres.replica import PRIMARY, STANDBY, Postgres, PostgresSettings
 from capray.policies.postgres.repmgr import Ping

@@ -9,7 +9,7 @@ from support.redis_cluster import S, changes_to_role, cluster, leaders, log_line
 
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.measure import measure
-from capray.policies.common.sql_driver import Result
+from capray.policies.common.sql_messages import Result
 from capray.policies.redis.failover import NONE, RECONF, UPDATE_CONFIG, WAIT_PROMOTION
 from capray.policies.redis.messages import (
     NOBODY,

@@ -9,6 +9,7 @@ from support.headline_rows import LOSER, SLOW, S, cut_of, summary_text
 
 import capray
 from capray.commands.terminal.nine_database_table import format_sweep_table
+from capray.measures.readings import GROWTH_NOTE
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.record.record import Unsettled
@@ -16,7 +17,6 @@ from capray.reports.pages.curves_html import curves_as_html
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.report_sections.trial_section import trial_section
 from capray.reports.pages.sections import run_section
-from capray.summaries.captions.unsettled_trials import GROWTH_NOTE
 from capray.summaries.curves.panels import build_curves, metric_for
 from capray.summaries.points.plot_series import normalize_rows
 

@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 from capray.addons.browser.runtime.user_policy import UserCodeError, parse_user_code_error
 from capray.addons.searching.api import ClaimViolation, withstands
 from capray.addons.searching.claims import claim_named, violation_detail
-from capray.addons.searching.counterexample import Counterexample, parse_scenario_quietly
+from capray.addons.searching.counterexample import Counterexample
 from capray.addons.searching.evaluate import RUNS, run, run_and_check_claim
 from capray.addons.searching.finished_trial import FinishedTrial
-from capray.addons.searching.generate import Schedule
+from capray.addons.searching.generate import Schedule, parse_scenario_quietly
 from capray.addons.searching.story_conversion import name_nodes_by_letter, story_of
 from capray.common.theme import format_duration
 from capray.errors import InputError
