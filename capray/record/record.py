@@ -7,13 +7,20 @@ Sources: operations follow Jepsen's histories (invoke, ok, fail, info). docs/mea
 how the metrics use the versions.
 """
 
+from __future__ import annotations
+
 import hashlib
 from collections.abc import Iterable
-from typing import Any, Literal
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 
 from capray.record.operation_kinds import OPERATION_KINDS, UNKNOWN_KIND, OperationKind
+
+if TYPE_CHECKING:
+    import pandas
+    import polars
 
 Outcome = Literal["ok", "fail", "info"]
 CLIENT_TIMEOUT = "timeout"  # The error of a request that its client abandoned at the deadline.
@@ -394,6 +401,40 @@ class Record(msgspec.Struct, kw_only=True):
             f"<Record policy={self.policy!r} nodes={self.nodes} seed={self.seed} "
             f"operations={len(self.history)} faults={len(self.faults)} end={self.end / 1e6:g}s>"
         )
+
+    def frame(self) -> polars.DataFrame:
+        """Return a Polars data frame with one row for each request, in the order of `history`.
+
+        The columns `available`, `stale` and `lost` come from the code of the metrics. Each is null
+        for a request that its metric does not count or cannot judge, so its mean or its sum over a
+        phase and a side is the metric's value.
+
+        Returns:
+            A data frame with the columns that docs/measures.md lists under "Single requests".
+
+        Example:
+            >>> cut = {"shape": "0|1,2", "at": "1s", "for": "4s"}
+            >>> scenario = {"policy": "abd", "nodes": 3, "faults": [cut], "duration": "6s"}
+            >>> requests = simulate(scenario, seed=1).frame()
+            >>> requests.filter(phase="during", side="majority")["available"].mean()
+            1.0
+        """
+        # The metrics import this module, so they are loaded by name.
+        frame: polars.DataFrame = resolve_name("capray.measures.request_frame:build_frame")(self)
+        return frame
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """Return the requests as a pandas data frame. This needs the package pandas.
+
+        Returns:
+            A data frame with the rows and columns of `frame`. A missing number is NaN.
+
+        Raises:
+            ModuleNotFoundError: pandas is not installed.
+        """
+        from capray.common.data_frames import convert_to_pandas  # A trial does not need it.
+
+        return convert_to_pandas(self.frame())
 
     def digest(self) -> str:
         """Return a hash of the record, which is the same on every simulation engine and machine.

@@ -157,15 +157,12 @@ def _measure(
     return row, stale
 
 
-def stale_reads_of_record(record: Record) -> list[StaleRead]:
-    """Return the stale reads of a counter or set trial, or an empty list if the updates that the
-    reads saw are unknown.
+def stale_reads_of_record(record: Record) -> list[StaleRead] | None:
+    """Return the stale reads of a counter or set trial, or None if the updates that the reads saw
+    are unknown.
     """
-    return (
-        find_reads_missing_updates(
-            record.history, visible_updates_by_read(record.history, *kind_and_witness(record))
-        )
-        or []
+    return find_reads_missing_updates(
+        record.history, visible_updates_by_read(record.history, *kind_and_witness(record))
     )
 
 

@@ -22,7 +22,6 @@ from capray.measures.inputs.transaction_ledger import (
     is_transaction_attempt,
 )
 from capray.measures.inputs.trial_data import TrialData
-from capray.record.operation_kinds import LOCKS
 from capray.record.record import Record
 
 OLD, LOST = "out of date", "lost"
@@ -50,27 +49,31 @@ def wrong_answers(record: Record, seen: TrialData | None = None) -> dict[int, Wr
     wrong = dict.fromkeys(seen.lost, WrongAnswer(LOST))
     if not ("txn" in seen.history.functions and any(map(is_transaction_attempt, seen.history))):
         wrong = {i: WrongAnswer(OLD, age) for i, age in stale_read_ages(seen).items()} | wrong
-    if seen.history is seen.whole:
-        return wrong
-    places = [i for i, op in enumerate(seen.whole) if op.f not in LOCKS]
-    return {places[i]: answer for i, answer in wrong.items()}
+    return {int(seen.positions[i]): answer for i, answer in wrong.items()}
 
 
 def stale_read_ages(seen: TrialData) -> dict[int, int]:
     """Return the age of each stale read in microseconds, by the read's position in the history.
 
     The database's write order is used if replica versions are known, and otherwise the history
-    alone.
+    alone. The result is empty if the stale reads cannot be determined.
     """
+    return find_stale_reads(seen) or {}
+
+
+def find_stale_reads(seen: TrialData) -> dict[int, int] | None:
+    """Return what `stale_read_ages` does, but None if the stale reads cannot be determined."""
     if seen.measured_stale_ages is not None:
         return dict(seen.measured_stale_ages)
     if seen.logs is not None:
         return stale_polls(seen)
     if seen.keys is None:
-        return {read.position: read.age_us for read in seen.stale or []}
-    if has_commuting_updates(seen.keys):
-        return {read.position: read.age_us for read in stale_reads_of_record(seen.record)}
-    return stale_ages(seen)
+        reads = seen.stale
+    elif has_commuting_updates(seen.keys):
+        reads = stale_reads_of_record(seen.record)
+    else:
+        return stale_ages(seen)
+    return None if reads is None else {read.position: read.age_us for read in reads}
 
 
 def is_trial_consistent(seen: TrialData) -> bool | None:

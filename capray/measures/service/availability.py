@@ -318,8 +318,15 @@ def drop_boot_operations(
     if not booting:
         return history
     ops = with_columns(history)
-    early = [ops.of[kind] & (ops.due < until) for kind, until in booting.items()]
-    return ops.only(~np.any(early, axis=0))
+    return ops.only(~flag_boot_operations(ops, booting))
+
+
+def flag_boot_operations(ops: HistoryColumns, booting: dict[str, int]) -> Flags:
+    """Flag the operations that were scheduled before the time that `booting` has for their kind."""
+    early = np.zeros(len(ops), bool)
+    for kind, until in booting.items():
+        early |= ops.of[kind] & (ops.due < until)
+    return early
 
 
 def boot_columns(history: Sequence[Operation], booting: dict[str, int]) -> Row:
