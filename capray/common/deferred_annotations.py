@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from functools import reduce
 from inspect import Parameter, signature
 from operator import or_
-from types import UnionType
+from types import GenericAlias, UnionType
 from typing import Annotated, Any, TypeAliasType, get_args, get_origin
 
 import msgspec
@@ -27,7 +27,18 @@ def expanded_fields(struct: type[msgspec.Struct]) -> list[Any]:
 def _expand(kind: Any) -> Any:
     if isinstance(kind, TypeAliasType):
         return _expand(kind.__value__)
+    if isinstance(alias := get_origin(kind), TypeAliasType):  # such as `Many[int]`
+        return _expand(_substitute(alias, get_args(kind)))
     if get_origin(kind) is Annotated:
         inner, *metadata = get_args(kind)
         return Annotated[_expand(inner), *metadata]
     return reduce(or_, map(_expand, get_args(kind))) if isinstance(kind, UnionType) else kind
+
+
+def _substitute(alias: TypeAliasType, arguments: tuple[Any, ...]) -> Any:
+    """Return the value of a generic alias with `arguments` in the place of its type parameters."""
+    by_parameter = dict(zip(alias.__type_params__, arguments))
+    # A list has the parameters of its item in the order of their use, even if the item is only `T`.
+    wrapped: Any = GenericAlias(list, alias.__value__)
+    used = tuple(by_parameter[it] for it in wrapped.__parameters__)
+    return get_args(wrapped[used] if used else wrapped)[0]

@@ -17,6 +17,7 @@ from capray.common.atomic_write import (
 )
 from capray.common.plain_data import Row
 from capray.common.theme import DARK, LIGHT, join_names
+from capray.common.wrong_guesses import explains_keywords
 from capray.errors import InputError, invalid_value, require_writable, unknown_name, warn_input
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.curves.curves_svg import (
@@ -231,6 +232,7 @@ class _Options(TypedDict, total=False):
 def plot_curves(results: PlotSource, path: str | Path, **options: Unpack[_Options]) -> Path: ...
 @overload
 def plot_curves(results: PlotSource, **options: Unpack[_Options]) -> CurvesFigure: ...
+@explains_keywords(dict.fromkeys(("y", "metric", "measure", "measures"), "metrics=[NAME, ...]"))
 def plot_curves(
     results: PlotSource,
     path: str | Path | None = None,

@@ -4,7 +4,7 @@ The values come from TOML, as in `read_timeout = "5s"`, or from the command line
 replicas=1,2`. Policies, client libraries and custom faults all use this module.
 """
 
-from collections.abc import Collection
+from collections.abc import Mapping
 from functools import lru_cache
 from inspect import get_annotations
 from typing import Annotated, Any, cast, get_args, get_origin
@@ -13,9 +13,11 @@ import msgspec
 
 from capray.common.bare_durations import require_unit
 from capray.common.deferred_annotations import expanded_fields
+from capray.common.vocabulary import nearest_names
 from capray.errors import (
     ONE_OF,
     InputError,
+    ask_if_meant,
     duration_us,
     extract_violated_bound,
     invalid_value,
@@ -101,13 +103,20 @@ def parse_settings_struct(
     return struct(**out)
 
 
-def unknown_setting(field: str, name: str, owner: str, known: Collection[str]) -> InputError:
-    """Build the error for a name that is not among the settings `known` of a policy or a library."""
+def unknown_setting(field: str, name: str, owner: str, known: Mapping[str, Any]) -> InputError:
+    """Build the error for a name that is not among the settings of a policy or a library.
+
+    `known` has the fields of the settings by name, as `fields_of` returns them.
+    """
     if not known:
         return invalid_value(field, name, f"no value, because {owner} has no settings")
     listed = f" (`capray policies {owner}` lists them)" if owner in POLICIES else ""
+    accepts = f"{ONE_OF} {owner}'s settings{listed}"
     names = [setting.removesuffix("_us") for setting in known]
-    return unknown_name(field, name, names, f"{ONE_OF} {owner}'s settings{listed}")
+    if as_value := [f"{it}={name}" for it in known if name in get_args(known[it].type)]:
+        meant = [*as_value, *nearest_names(name, names)]
+        return invalid_value(field, name, accepts + ask_if_meant(meant))
+    return unknown_name(field, name, names, accepts)
 
 
 def _typed(value: Any, kind: Any) -> Any:

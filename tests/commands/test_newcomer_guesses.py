@@ -1,5 +1,7 @@
 """A newcomer's first guesses lead to the right call, and first lines name what matters."""
 
+import re
+
 import pytest
 from support.command_line import run_cli
 
@@ -11,6 +13,31 @@ def test_a_guessed_function_names_one_that_exists(name, instead):
     with pytest.raises(AttributeError, match=f"capray.{instead}"):
         getattr(capray, name)
     assert instead in capray.__all__
+
+
+@pytest.mark.parametrize(
+    ("code", "error", "advice"),
+    [
+        ("from capray import Policy", ImportError, "capray.replica.Replica"),
+        ("from capray import run", ImportError, "capray.simulate"),
+        ("capray.simulate(policy='etcd', nodes=3)", TypeError, 'simulate({"policy": "etcd"'),
+        ("capray.plot_curves('results', y='availability')", TypeError, "metrics="),
+        ("capray.Sweep(variants=['etcd'], partition='majority')", TypeError, "shape="),
+        ("capray.Sweep(variants=['etcd'], grid={})", TypeError, "over={"),
+    ],
+)
+def test_a_guessed_call_fails_and_names_the_right_one(code, error, advice):
+    with pytest.raises(error, match=re.escape(advice)):
+        exec(code)  # noqa: S102
+
+
+def test_a_script_given_as_a_policy_leads_to_the_experiment(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    (tmp_path / "my_study.py").write_text("STUDY = None\n")
+    status, _, error = run_cli(monkeypatch, capsys, "run", "my_study.py", "--nodes", "3")
+    assert status == 2
+    assert "`capray experiment my_study.py`" in error
 
 
 def test_a_cluster_with_its_size_first_names_the_right_call():

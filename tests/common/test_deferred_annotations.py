@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 type Mode = Literal["fast", "safe"]
 type Nodes = tuple[int, ...]
 type Switch = bool
+type Many[T] = tuple[T, ...]
+type Same[T] = T
+type Pair[A, B] = tuple[B, A]
 
 
 class Mine(Abd):
@@ -31,6 +34,9 @@ class Mine(Abd):
         mode: Mode = "fast"
         voters: Annotated[Nodes, Meta(max_length=3)] = ()
         checks: Switch | None = None
+        spares: Many[int] = ()
+        logs: Same[Switch] = False
+        weight: Pair[int, str] = ("a", 1)
 
     def on_request(self, request: Request) -> None:
         super().on_request(request)
@@ -50,6 +56,12 @@ def test_a_setting_is_parsed_as_the_value_of_its_alias(policy):
     given = {"mode": "safe", "voters": "1,2", "checks": "on"}
     settings = from_dict({"policy": policy, "settings": given}).policy_settings
     assert (settings.mode, settings.voters, settings.checks) == ("safe", (1, 2), True)
+
+
+def test_a_generic_alias_gets_its_arguments(policy):
+    given = {"spares": "0,1", "logs": "on", "weight": "b,2"}
+    settings = from_dict({"policy": policy, "settings": given}).policy_settings
+    assert (settings.spares, settings.logs, settings.weight) == ((0, 1), True, ("b", 2))
 
 
 def test_an_error_lists_the_choices_of_an_alias(policy, monkeypatch, capsys):

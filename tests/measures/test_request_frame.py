@@ -26,7 +26,6 @@ SCENARIOS = {name: TRIAL | {"policy": name} for name in POLICIES} | {
     "set": TRIAL | {"policy": "crdt", "settings": {"type": "or-set"}},
     "lost increments": TRIAL
     | {"policy": "crdt", "settings": {"type": "g-counter"}, "faults": [PARTITION, WIPE]},
-    "locks": TRIAL | {"policy": "etcd", "clients": [{"count": 2, "rate": 2, "lock": {}}]},
     "remote clients": TRIAL | {"policy": "zookeeper", "clients": [{"count": 3, "rate": 5}]},
 }
 
@@ -82,11 +81,20 @@ def test_pandas_selects_the_stale_reads_and_the_lost_writes():
 
 
 def test_a_write_that_may_be_lost_is_not_marked_as_kept():
-    crash = {"kind": "crash-host", "nodes": [0], "at": "4s"}
-    faults = [{"shape": "0|1,2", "at": "2s"}, crash]
-    trial = capray.simulate(TRIAL | {"policy": "crdt", "faults": faults}, seed=1)
+    crash = {"kind": "crash-host", "nodes": [0, 1, 2], "at": "4s"}
+    trial = capray.simulate(TRIAL | {"policy": "abd", "faults": [crash]}, seed=1)
     assert capray.measure(trial)["unavailable_writes"] > 0
     assert trial.frame()["lost"].null_count() == len(trial.history)
+
+
+def test_a_lock_request_shifts_no_finding_to_another_request():
+    lock = {"at": "3s", "node": 3, "f": "acquire", "key": "seat"}
+    scenario = TRIAL | {"policy": "zookeeper", "clients": [{"rate": 0}], "requests": [lock]}
+    trial = capray.simulate(scenario | {"faults": [PARTITION | {"shape": "isolate"}]}, seed=1)
+    requests = trial.frame()
+    assert requests.filter(f="acquire")["available"].to_list() == [None]
+    assert set(requests.filter("stale")["f"]) == {"read"}
+    assert_groups_give_the_row(requests, capray.measure(trial))
 
 
 def test_each_column_of_a_short_history():

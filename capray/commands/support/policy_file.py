@@ -41,7 +41,8 @@ def resolve_policy_file(name: str) -> str:
     }
     if not (chosen or policies):
         accepts = "a file with a subclass of capray.replica.Replica that has all abstract methods"
-        raise invalid_value("policy", name, accepts)
+        advice = f"Use `capray experiment {file}` if the file is an experiment's script"
+        raise invalid_value("policy", name, f"{accepts}. {advice}")
     if not chosen and len(policies) > 1:
         spelled = ", ".join(f"{file}:{attribute}" for attribute in policies.values())
         raise invalid_value("policy", name, f"one of the file's policies: {spelled}")

@@ -268,6 +268,8 @@ def _require_dimension(field: str, name: str, dimensions: Sequence[Dimension]) -
     if typed in known:
         return known[typed]
     names = [*known, *([CONFIGURATION] if field == "by" else [])]
+    if field == "by" and typed in ("label", "policy", "variant", "database"):
+        typed = CONFIGURATION  # The error then suggests this name.
     raise unknown_name(field, str(name), names, "an axis of the sweep", typed=typed)
 
 

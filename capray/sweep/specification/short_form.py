@@ -21,6 +21,14 @@ if TYPE_CHECKING:
     from capray.replica import Replica
 
 GRID_FIELDS = ("nodes", "durations")
+# The arguments that users guess from the command line's options, and what to use instead.
+_INSTEAD = {
+    **dict.fromkeys(("partition", "shape"), 'Variant(policy="etcd", shape="majority")'),
+    **dict.fromkeys(("set", "settings"), 'Variant(policy="etcd", settings={"pre_vote": True})'),
+    **dict.fromkeys(
+        ("grid", "over"), 'Grid(nodes=[3], durations=["5s"], over={"heartbeat": ["50ms", "1s"]})'
+    ),
+}
 
 
 class ShowsShortForm(msgspec.StructMeta):
@@ -30,6 +38,9 @@ class ShowsShortForm(msgspec.StructMeta):
         unknown = [name for name in given if name not in cls.__struct_fields__]
         if args or unknown:
             problem = f"no argument {unknown[0]!r}" if unknown else "only keyword arguments"
+            if unknown and unknown[0] in _INSTEAD:
+                advice = f"Give the sweep a {_INSTEAD[unknown[0]]}"
+                raise TypeError(f"{cls.__name__} takes {problem}. {advice}")
             example = 'Sweep(variants=["etcd", "redis"], nodes=[3, 5], durations=["5s", "20s"])'
             raise TypeError(
                 f"{cls.__name__} takes {problem}. The shortest sweep is {example}, and "

@@ -5,6 +5,7 @@ A sweep can have several policies, so a setting applies to the configurations wh
 """
 
 import shlex
+from collections import ChainMap
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any
@@ -159,9 +160,9 @@ def _check_setting(sweep: Sweep, policies: Sequence[str], pair: str) -> None:
             )
         if hint := suggest_sweep_option(typed, shlex.quote(value), policies):
             raise refused_because("--set", pair, f"no policy has that setting. {hint}")
-        known = {name for policy in policies for name in fields_of(load(policy).Settings)}
+        known = ChainMap(*(fields_of(load(policy).Settings) for policy in policies))
         owner = policies[0] if len(policies) == 1 else "the sweep"
-        raise unknown_setting("setting", typed, owner, sorted(known))
+        raise unknown_setting("setting", typed, owner, known)
     for policy, own in names.items():
         varied = [find_field_varied_by_axis(it, policy) for grid in sweep.grids for it in grid.over]
         if any(find_field_varied_by_axis(f"{SETTINGS}.{name}", policy) in varied for name in own):
