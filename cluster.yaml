@@ -21,8 +21,9 @@ file_mounts:
   # The machines authenticate to each other with this token. Create it with
   # `ray get-auth-token --generate`.
   ~/.ray/auth_token: ~/.ray/auth_token
-# The machines get neither the history nor the files that git ignores, such as `.env`.
-rsync_exclude: [.git, ".venv*", results]
+# The machines get your clone without these files, and without those that a `.gitignore` lists. rsync
+# reads neither `.git/info/exclude` nor your global ignore file, so add any other private file here.
+rsync_exclude: [.git, ".env*", ".venv*", results]
 rsync_filter: [.gitignore]
 setup_commands:
   - cd ~/capray && python3.14 -m venv .venv && .venv/bin/pip install -q -c constraints.txt -e '.[cluster]'

@@ -27,12 +27,6 @@ def select_tracked(paths: Iterable[Path]) -> set[Path]:
     return {path for path, target in targets.items() if target in tracked}
 
 
-def select_untracked(paths: Iterable[Path]) -> set[Path]:
-    """Return those `paths` that lie in a repository, but whose content git does not track."""
-    inside = {path for path in paths if any(map(_is_repository, path.resolve().parents))}
-    return inside - select_tracked(inside)
-
-
 def select_ignored(paths: Iterable[Path]) -> set[Path]:
     """Return those `paths` that git ignores, or that are links to a file that git ignores."""
     places = {path: {path.parent.resolve() / path.name, path.resolve()} for path in paths}

@@ -63,7 +63,7 @@ def test_a_custom_metric_adds_columns_that_reports_and_compare_use(tmp_path):
 
 @pytest.mark.extended
 def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine, run_in_folder):
-    (mine / "sweep.toml").write_text(SWEEP)
+    (mine / "sweep.toml").write_text(f'files = ["helper.py"]\n{SWEEP}')
     assert run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")[0] == 0
     assert {"mine.py", "helper.py"} == {path.name for path in (mine / "a/sources").iterdir()}
     for name in ("mine.py", "helper.py"):

@@ -84,13 +84,16 @@ def test_a_sweep_refuses_or_gives_the_new_result_after_an_edit(tmp_path, way, pl
         "site-packages/__editable__.limits.pth": str(tmp_path / "project/src"),
     }
     write_files(tmp_path, files)
+    if way == "import-path":  # The other helpers are private, so only the cache has their digests.
+        write_files(tmp_path, {file: ""})
+        track(tmp_path, file)
     commands = ([sys.executable, "run.py", *limits] for limits in processes)
     printed = [subprocess.check_output(it, cwd=tmp_path, text=True) for it in commands]
     first, unchanged, edited = "".join(printed).split()
     assert (first, unchanged) == ("1.0", "1.0")
     assert edited in ("refused", "0.0")
     stored = [it.read_text().strip() for it in (tmp_path / "out/sources").rglob("*.py")]
-    assert ("MOST = 9" in stored) == (way not in ("zip", "copied"))
+    assert ("MOST = 9" in stored) == (way == "import-path")
 
 
 @pytest.fixture

@@ -84,7 +84,7 @@ def test_an_edit_is_refused_before_anything_is_deleted_and_runs_after_a_reload()
     write("rules", NEW_RULES)
     with pytest.raises(InputError, match="earlier version of rules, store, "):
         sweep()
-    assert Path("results/sources/rules.py").read_text() == RULES
+    assert Path("results/sources/store.py").read_text() == policy()
     reload("rules", "store")
     assert sweep()["availability"] == 0
 

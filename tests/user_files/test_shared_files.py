@@ -88,9 +88,7 @@ def test_a_secret_that_an_imported_module_reads_is_named_but_not_stored(any_proj
         any_project, {"settings.py": settings, "secrets.toml": "x", ".gitignore": "/secrets.toml"}
     )
     write_metric("LIMIT", "from settings import LIMIT")
-    if (any_project / ".git").exists():
-        track(any_project, "settings.py")
-    assert sweep() == ({"mine.py", "settings.py"},) * 2
+    assert sweep(files=["settings.py"]) == ({"mine.py", "settings.py"},) * 2
     [note] = capsys.readouterr().err.splitlines()
     for part in ("seems to need secrets.toml", "`git add`", "`files`"):
         assert part in note
@@ -115,14 +113,13 @@ def test_an_ignored_module_is_sent_but_stored_only_if_listed(project, capsys):
     assert sweep(2, ["private.py"]) == ({"mine.py", "private.py"},) * 2
 
 
-def test_an_untracked_module_is_stored_only_if_the_sweep_names_it(project, capsys):
-    write_files(project, {"local_settings.py": "KEY = 1"})
+def test_an_untracked_module_is_stored_only_if_the_sweep_names_it(any_project, capsys):
+    write_files(any_project, {"local_settings.py": "KEY = 1"})
     write_metric("KEY", "from local_settings import KEY")
-    track(project)
     assert sweep() == ({"mine.py"},) * 2
     assert "seems to need local_settings.py" in capsys.readouterr().err
     assert send() == {"mine.py", "local_settings.py"}
-    track(project, "local_settings.py")
+    track(any_project, "local_settings.py")
     assert sweep() == ({"mine.py", "local_settings.py"},) * 2
 
 
@@ -187,7 +184,7 @@ def test_a_listed_folder_is_not_taken_from_another_library(project, monkeypatch)
     write_files(project, {"data/mine": "", "lib/data/theirs": "", "lib/unrelated.py": ""})
     monkeypatch.syspath_prepend(project / "lib")
     write_metric("1", "import unrelated")
-    assert sweep(files=["data"]) == ({"mine.py", "unrelated.py", "data/mine"},) * 2
+    assert sweep(files=["data"]) == ({"mine.py", "data/mine"},) * 2
 
 
 def test_a_copy_from_an_earlier_run_stays_until_the_user_deletes_it(project, capsys):

@@ -6,6 +6,7 @@ import sys
 from types import ModuleType
 
 import pytest
+from support.git_project import track
 
 from capray.user_files.user_sources import extract_definitions_from_main_script
 
@@ -70,6 +71,7 @@ def test_results_of_code_defined_in_a_script_can_be_reproduced_elsewhere(tmp_pat
     mine, colleague = tmp_path / "mine", tmp_path / "colleague"
     mine.mkdir()
     (mine / "rules.py").write_text('ANSWER = "ok"\n')
+    track(mine, "rules.py")
     (mine / "notes.txt").write_text("")
     (mine / "mine.py").write_text(SCRIPT)
     done = python(mine, "mine.py")

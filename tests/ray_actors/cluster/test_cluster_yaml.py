@@ -25,6 +25,11 @@ def test_ray_up_accepts_the_cluster_configuration_and_starts_all_its_machines():
         util.validate_config({**filled, "no_such_field": 1})
 
 
+def test_neither_ray_up_nor_a_job_copies_an_env_file():
+    assert ".env*" in yaml.safe_load((ROOT / "cluster.yaml").read_text())["rsync_exclude"]
+    assert ".env*" in (ROOT / ".gitignore").read_text().splitlines()  # A job's upload reads this.
+
+
 def test_the_manuals_job_installs_every_dependency_except_ray():
     blocks = code_blocks(ROOT / "docs/ray-cluster.md")
     [runtime_env] = (yaml.safe_load(block.text) for block in blocks if "working_dir:" in block.text)
