@@ -15,8 +15,6 @@ from capray.common.import_guard import SOURCES
 from capray.user_files.module_files import is_readable_file
 from capray.user_files.project_paths import ProjectPaths, is_inside_project
 from capray.user_files.user_sources import (
-    DATA_PREFIX,
-    MAIN_FILE,
     Source,
     UncopiedFile,
     code_digest,
@@ -40,22 +38,10 @@ def find_changed_files(
             content, digests[name], directory / SOURCES / name
         )
 
-    candidates = changed_sources(digests, digest_sources(current))
-    return [name for name in candidates if name in digests and has_changed(name)]
-
-
-def changed_sources(there: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
-    """Return the files whose stored digests `there` differ from `now`, and any further modules.
-
-    Further modules do not count for the results of versions that did not store the main script.
-    """
-    names = set(there)
-    if MAIN_FILE in there or MAIN_FILE not in now:
-        names.update(name for name, digest in now.items() if not digest.startswith(DATA_PREFIX))
+    now = digest_sources(current)
     # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
-    return sorted(
-        it for it in names if not it.startswith("capray/") and there.get(it) != now.get(it)
-    )
+    names = sorted(name for name in digests if not name.startswith("capray/"))
+    return [name for name in names if digests[name] != now.get(name) and has_changed(name)]
 
 
 def _read_current_content(name: str, source: Source | None) -> str | bytes | None:
@@ -69,10 +55,8 @@ def _read_current_content(name: str, source: Source | None) -> str | bytes | Non
 def _is_equivalent(content: str | bytes, digest: str, copy: Path) -> bool:
     """Return whether `content` means the same as the stored file with `digest` and `copy`."""
     is_code = copy.suffix == ".py"
-    if _has_digest(content, digest, is_code):
-        return True
-    if not is_readable_file(copy) or not _has_digest(stored := copy.read_bytes(), digest, is_code):
-        return False
+    if not is_readable_file(copy) or not has_digest(stored := copy.read_bytes(), digest, is_code):
+        return has_digest(content, digest, is_code)
     if not is_code:
         return _with_unix_newlines(stored) == _with_unix_newlines(content)
     return is_same_code(stored, content)
@@ -86,16 +70,17 @@ def is_same_code(one: str | bytes, other: str | bytes) -> bool:
         return False
 
 
-def _has_digest(content: str | bytes, digest: str, is_code: bool) -> bool:
+def has_digest(content: str | bytes, digest: str, is_code: bool) -> bool:
     """Return whether `content` has `digest`, with its own line endings or with converted ones."""
     unix = _with_unix_newlines(content)
-    forms = [content]
+    digests = {code_digest(content)}
     if b"\0" not in unix:
-        forms += [unix, unix.replace(b"\n", b"\r\n")]
+        digests |= {code_digest(unix), code_digest(unix.replace(b"\n", b"\r\n"))}
     if is_code:
         with suppress(SyntaxError, ValueError):
-            forms.append(decode_source(unix))
-    return digest in map(code_digest, forms)
+            code = decode_source(unix)
+            digests |= {code_digest(code), code_digest(code, splits_fstrings=True)}
+    return digest in digests
 
 
 def _with_unix_newlines(content: str | bytes) -> bytes:

@@ -16,7 +16,8 @@ import hashlib
 import io
 import sys
 import tokenize
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import accumulate
 from pathlib import Path
 from symtable import symtable
 from types import ModuleType
@@ -34,7 +35,16 @@ from capray.user_files.module_files import (
     read_source_file,
 )
 
-IGNORED_TOKENS = (tokenize.COMMENT, tokenize.NL, tokenize.ENCODING, tokenize.ENDMARKER)
+# In a digest, these texts replace the tokens that only lay out the code or comment on it.
+TOKEN_TEXTS = {
+    tokenize.COMMENT: "",
+    tokenize.NL: "",
+    tokenize.NEWLINE: "\n",
+    tokenize.INDENT: "\n\t",
+    tokenize.DEDENT: "\n\b",
+}
+FSTRING_STARTS = (tokenize.FSTRING_START, tokenize.TSTRING_START)
+FSTRING_ENDS = (tokenize.FSTRING_END, tokenize.TSTRING_END)
 DATA_PREFIX = "data:"  # This marks the digest of a data file (`data_files.py`).
 MOST_STORED_BYTES = 1_000_000  # A larger data file gets only a digest, unless the sweep lists it.
 
@@ -68,24 +78,38 @@ def digest_data_file(path: Path) -> str:
     return DATA_PREFIX + state.hexdigest()
 
 
-def code_digest(text: Source) -> str:
-    """Return a digest of Python code without comments and layout, or of a data file's bytes."""
+def code_digest(text: Source, splits_fstrings: bool = False) -> str:
+    """Return a digest of Python code without comments and layout, or of a data file's bytes.
+
+    An f-string counts with its exact text, because its tokens depend on the version of Python and
+    lose doubled braces. `splits_fstrings` uses those tokens anyway, as some stored digests did.
+    """
     if isinstance(text, UncopiedFile):
         return text.digest
     if isinstance(text, bytes):
         return DATA_PREFIX + hashlib.blake2b(text, digest_size=8).hexdigest()
     try:
-        tokens = list(tokenize.generate_tokens(io.StringIO(text).readline))
+        normalized = "".join(_iter_token_texts(text, splits_fstrings))
     except tokenize.TokenError, SyntaxError:
         normalized = text
-    else:
-        layout = {tokenize.NEWLINE: "\n", tokenize.INDENT: "\n\t", tokenize.DEDENT: "\n\b"}
-        normalized = "".join(
-            layout.get(token.type, token.string)
-            for token in tokens
-            if token.type not in IGNORED_TOKENS
-        )
     return hashlib.blake2b(normalized.encode(), digest_size=8).hexdigest()
+
+
+def _iter_token_texts(code: str, splits_fstrings: bool) -> Iterator[str]:
+    lines = io.StringIO(code).readlines()
+    line_offsets = [0, *accumulate(map(len, lines))]
+    open_strings: list[int] = []  # The offsets at which the f-strings around a token begin.
+    for token in tokenize.generate_tokens(io.StringIO(code).readline):
+        if token.type in FSTRING_STARTS and not splits_fstrings:
+            line, column = token.start
+            open_strings.append(line_offsets[line - 1] + column)
+        elif not open_strings:
+            yield TOKEN_TEXTS.get(token.type, token.string)
+        elif token.type in FSTRING_ENDS:
+            start = open_strings.pop()
+            line, column = token.end
+            if not open_strings:
+                yield code[start : line_offsets[line - 1] + column]
 
 
 def read_module_and_local_import_sources(module: ModuleType) -> dict[str, str]:

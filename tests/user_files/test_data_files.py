@@ -7,8 +7,6 @@ import sys
 import pytest
 from support.git_project import track
 
-from capray.user_files.changed_files import changed_sources
-
 pytestmark = pytest.mark.extended
 
 POLICY = """
@@ -119,10 +117,6 @@ def test_results_that_were_stored_without_data_files_resume(project, run_in_fold
     assert json.loads(path.read_text())["sources"].keys() > set(READ)
 
 
-def test_the_copy_of_capray_that_earlier_versions_stored_in_a_clone_does_not_count():
-    assert changed_sources({"mine.py": "1", "capray/errors.py": "1"}, {"mine.py": "1"}) == []
-
-
 def test_a_module_that_starts_its_sweep_while_it_loads_runs_it_once(project):
     start = """
 import capray
@@ -152,6 +146,7 @@ for _ in range(2):
 """
     (tmp_path / "script.py").write_text(script)
     (tmp_path / "helper.py").write_text("VALUE = 1")
+    track(tmp_path, "helper.py")
     subprocess.run([sys.executable, "script.py"], cwd=tmp_path, check=True)
     assert stored_files(tmp_path) == ["capray_main.py", "helper.py"]
     (tmp_path / "helper.py").write_text("VALUE = 22")

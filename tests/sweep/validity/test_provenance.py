@@ -21,7 +21,6 @@ from capray.sweep.validity.provenance import (
     read_profile_and_client_sources,
 )
 from capray.sweep.validity.verification import cheapest_trial_per_configuration
-from capray.user_files.changed_files import changed_sources
 from capray.user_files.user_sources import code_digest
 
 POLICY = """
@@ -36,6 +35,7 @@ class Mine(Replica):
 """
 GATE = """
 name = "gate"
+files = ["rules.py"]
 seeds = 2
 [base.workload]
 rate = 2
@@ -139,9 +139,6 @@ def test_comments_and_formatting_do_not_change_the_code_digest():
     assert code_digest(one) == code_digest("# why\n\ndef f( x ):\n  return x+1  # because\n")
     assert code_digest(one) != code_digest("def f(x):\n    return x + 2\n")
     assert code_digest("if a:\n    b\n    c\n") != code_digest("if a:\n    b\nc\n")
-    assert changed_sources({"a": "1", "b": "1"}, {"a": "1", "b": "2", "c": "1"}) == ["b", "c"]
-    # an earlier version kept nothing of a script
-    assert changed_sources({"a": "1"}, {"a": "2", "capray_main.py": "1", "c": "1"}) == ["a"]
 
 
 @pytest.fixture
