@@ -20,7 +20,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from capray.common.written_files import has_reserved_name, keep_users_file, make_room
+from capray.common.written_files import has_reserved_name, install_draft, keep_users_file
 from capray.errors import InputError, invalid_value, quote, warn_input
 
 DISK_FAILED = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO}  # The path is not the cause.
@@ -174,8 +174,9 @@ def _replace(path: Path, pieces: Iterable[bytes], is_generated: bool) -> None:
             file.flush()
             os.fsync(file.fileno())
         if is_generated:
-            make_room(path, temporary)
-        os.replace(temporary, path)
+            install_draft(temporary, path)
+        else:
+            os.replace(temporary, path)
     finally:
         with suppress(OSError):
             temporary.unlink()

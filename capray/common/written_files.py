@@ -6,15 +6,17 @@ themselves and their manifest are exempt, because a sweep has to change them.
 
 The *ledger* of a directory has one line with the digest and the name of each file that capray wrote.
 A line is appended before its file appears, so that the ledger stays right if the process is killed,
-or if the live report's process writes at the same time. A directory from an earlier release has no
-ledger, and its usual files count as capray's.
+or if the live report's process writes at the same time. A copy or a clone may lack the ledger, and
+capray then keeps every file that differs from its replacement.
+
+Line endings never count, either in the ledger or in a text file, because git may convert them.
 """
 
 import hashlib
 import json
 import os
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from contextlib import suppress
 from fnmatch import fnmatch
 from itertools import count
@@ -25,7 +27,7 @@ from capray.errors import print_note, quote
 
 LEDGER = ".written-files"
 LEDGER_LINE = re.compile(rb"[0-9a-f]{16} (.+)\n")
-EARLIER_LEDGER = ".exported-figures.json"  # Until 0.14.0, this had the digests of `figures/`.
+TEXT_PROBE_BYTES = 8000  # As in git, a file is text unless it has a null byte this early.
 
 TRIAL_LOGS = ("failures.jsonl", "ran_on.jsonl", "superseded.jsonl", "disturbed.jsonl")
 TRIAL_FILES = ("trials.jsonl", "trials.jsonl.gz", f"records/{'[0-9a-f]' * 32}.json.xz", *TRIAL_LOGS)
@@ -33,14 +35,11 @@ TRIAL_FILES = ("trials.jsonl", "trials.jsonl.gz", f"records/{'[0-9a-f]' * 32}.js
 DERIVED_FILES = (
     *("table.csv", "table.parquet", "report.html", "lesson.html", "history.jsonl.gz", "why.json"),
     *("plot.arguments.json", "script-answer.json", "figures/*.figure.json", "logs/node[0-9]*.log"),
-    EARLIER_LEDGER,
 )
 PLOT_PAGES = ("plot.html", "over-time.html")
 PLOT_FILES = (*PLOT_PAGES, "plot.csv", "over-time.csv")
 # Only some of the built-in scripts write these files.
 SCRIPT_FILES = ("plot.svg", "partition.svg", "answer.txt", "verdicts.jsonl", "disagreements/*.toml")
-# A script may write a plot page without capray. That page lacks the ID of capray's embedded data.
-PAGE_MARK = b"packed-data"
 
 
 def has_reserved_name(path: Path) -> bool:
@@ -50,19 +49,21 @@ def has_reserved_name(path: Path) -> bool:
     return found is not None and _matches(found[1], names)
 
 
-def make_room(path: Path, draft: Path) -> None:
-    """Prepare for the file `draft` to replace `path`, if `path` lies in a results directory.
+def install_draft(draft: Path, path: Path) -> None:
+    """Move the file `draft` to `path`, without destroying a user's file in a results directory.
 
-    A different file of the user's at `path` is renamed, and the ledger gets the draft's digest.
+    In such a directory, the ledger gets the draft's digest. A file that has the draft's content
+    stays untouched, and the caller deletes the draft. A different file of the user's is renamed.
     """
     found = _locate(path)
-    if found is None or _matches(found[1], ("manifest.json", *TRIAL_FILES)):
-        return
-    directory, name = found
-    line = _ledger_line(name, draft)
-    if _is_regular(path) and _ledger_line(name, path) != line:
+    if found is not None and not _matches(found[1], ("manifest.json", *TRIAL_FILES)):
+        directory, name = found
+        line = _ledger_line(name, draft)
+        _append(directory, [line])
+        if _is_regular(path) and _ledger_line(name, path) == line:
+            return
         keep_users_file(path)
-    _append(directory, [line])
+    os.replace(draft, path)
 
 
 def keep_users_file(path: Path) -> None:
@@ -72,10 +73,18 @@ def keep_users_file(path: Path) -> None:
 
 
 def rename_and_say(path: Path, reason: str) -> None:
-    """Give a file an unused name such as `plot.kept-1.html`, and print a note with the `reason`."""
+    """Give a file a name such as `plot.kept-1.html`, and print a note with the `reason`.
+
+    The name is unused, or belongs to an equal copy, so that equal copies do not pile up.
+    """
+    digest = _digest_content(path)
     names = (path.with_name(f"{path.stem}.kept-{number}{path.suffix}") for number in count(1))
-    kept = next(name for name in names if not os.path.lexists(name))
-    os.rename(path, kept)
+    kept = next(
+        name
+        for name in names
+        if not os.path.lexists(name) or (_is_regular(name) and _digest_content(name) == digest)
+    )
+    os.replace(path, kept)
     print_note(f"{quote(str(path))} was renamed to {kept.name}, because {reason}.")
 
 
@@ -87,25 +96,20 @@ def is_written_by_capray(path: Path) -> bool:
     directory, name = found
     if name in TRIAL_LOGS:  # A log grows by appending, so the ledger cannot have its digest.
         return _has_only_trials(path)
-    return _matches(name, TRIAL_FILES) or _ledger_line(name, path) in _read_ledger(directory)
+    return _matches(name, TRIAL_FILES) or _ledger_line(name, path) in read_ledger(directory)
+
+
+def create_ledger(directory: Path) -> None:
+    """Create the ledger if it is missing. It marks a results directory that has no manifest yet."""
+    _write_ledger(directory, b"")
 
 
 def adopt_files(directory: Path, files: Iterable[Path]) -> None:
-    """Add those `files` to the ledger whose names it lacks, and create the ledger if necessary."""
-    known = set(LEDGER_LINE.findall(_read_ledger(directory)))
+    """Add those `files` to the ledger whose names it lacks."""
+    known = set(LEDGER_LINE.findall(read_ledger(directory)))
     named = {file.relative_to(directory).as_posix(): file for file in files}
     new = [name for name in named if os.fsencode(name) not in known]
     _append(directory, [_ledger_line(name, named[name]) for name in new])
-
-
-def add_entry(directory: Path, name: str, digest: str) -> None:
-    """Add a line to the ledger for a `name` that stands for something other than one file."""
-    _append(directory, [f"{digest} {name}\n".encode()])
-
-
-def has_entry(directory: Path, name: str, digest: str) -> bool:
-    """Return whether `add_entry` has added this name and digest to the ledger."""
-    return f"{digest} {name}\n".encode() in _read_ledger(directory)
 
 
 def describe_files(directory: Path, pattern: str) -> bytes:
@@ -142,40 +146,37 @@ def _has_only_trials(log: Path) -> bool:
     return False
 
 
-def _ledger_line(name: str, file: Path) -> bytes:
+def _digest_content(file: Path) -> str:
+    """Return the digest of a file's bytes, with Unix line endings if the file is text."""
+    state = hashlib.blake2b(digest_size=8)
     with file.open("rb") as content:
-        digest = hashlib.file_digest(content, lambda: hashlib.blake2b(digest_size=8))
-    return os.fsencode(f"{digest.hexdigest()} {name}\n")
+        is_text = b"\0" not in content.read(TEXT_PROBE_BYTES)
+        content.seek(0)
+        for line in content:
+            state.update(line.replace(b"\r\n", b"\n") if is_text else line)
+    return state.hexdigest()
 
 
-def _read_ledger(directory: Path) -> bytes:
-    """Return the ledger of a results directory, or the ledger that an earlier release would have."""
-    if _is_regular(directory / LEDGER):
-        return (directory / LEDGER).read_bytes()
-    return b"".join(_reconstruct_ledger(directory))
+def _ledger_line(name: str, file: Path) -> bytes:
+    return os.fsencode(f"{_digest_content(file)} {name}\n")
 
 
-def _reconstruct_ledger(directory: Path) -> Iterator[bytes]:
-    files = [file for name in (*DERIVED_FILES, *SCRIPT_FILES) for file in directory.glob(name)]
-    for page in (directory / name for name in PLOT_PAGES):
-        if page.is_file() and PAGE_MARK in page.read_bytes():
-            files += [page, page.with_suffix(".csv")]
-    for file in filter(_is_regular, files):
-        yield _ledger_line(file.relative_to(directory).as_posix(), file)
-    with suppress(OSError, ValueError, TypeError):
-        for name, digest in dict(json.loads((directory / EARLIER_LEDGER).read_bytes())).items():
-            yield os.fsencode(f"{digest} figures/{name}\n")
+def read_ledger(directory: Path) -> bytes:
+    """Return the lines of a results directory's ledger, which are none if it is missing."""
+    ledger = directory / LEDGER
+    return ledger.read_bytes().replace(b"\r\n", b"\n") if _is_regular(ledger) else b""
 
 
 def _append(directory: Path, lines: list[bytes]) -> None:
+    known = read_ledger(directory)
+    if new := b"".join(line for line in lines if line not in known):
+        _write_ledger(directory, new)
+
+
+def _write_ledger(directory: Path, new_lines: bytes) -> None:
     ledger = directory / LEDGER
-    known = _read_ledger(directory)
-    new = b"".join(line for line in lines if line not in known)
-    if not _is_regular(ledger):
-        new = known + new
-    elif not new:
-        return
     if ledger.is_symlink():  # The link may have come with another person's results.
         ledger.unlink()
-    with ledger.open("ab") as file:
-        file.write(new)
+    # If the ledger is read-only, the new files later count as the user's, so nothing is lost.
+    with suppress(PermissionError), ledger.open("ab") as file:
+        file.write(new_lines)

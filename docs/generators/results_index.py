@@ -30,10 +30,6 @@ from typing import Any, NamedTuple
 from capray.addons.builtin_studies.pbs import page as pbs
 from capray.addons.builtin_studies.pbs.study import answers_of
 from capray.commands.experiment import MAIN
-from capray.common.atomic_write import (
-    clear_links,
-    replace_generated_file,
-)
 from capray.common.theme import format_count
 from capray.errors import InputError
 from capray.plotting.curves.curves_svg import draw_curves_svg
@@ -330,6 +326,11 @@ def _describe_sweep(results: Results) -> str:
     return " ".join([finding, *map(str.strip, describe_examples_at_point(summary))])
 
 
+def _overwrite(path: Path, content: str | bytes) -> None:
+    """Write a file without keeping its old content, as capray would in a clone without a ledger."""
+    path.write_bytes(content.encode() if isinstance(content, str) else content)
+
+
 def draw_plot(result: StoredResult) -> None:
     """Write the plot of a result. Raise InputError if the plot needs an extra that is missing."""
     plot, results = result.path / PLOT, Results(result.path)
@@ -340,20 +341,20 @@ def draw_plot(result: StoredResult) -> None:
         else:
             curves = load_curves(results, own.get("METRICS", ()), title=own.get("TITLE", ""))
             svg = draw_curves_svg(curves)
-        replace_generated_file(plot, f"{svg}\n{result.stamp}")
+        _overwrite(plot, f"{svg}\n{result.stamp}")
         return
     if result.manifest["kind"] == "pbs":
         figure = next(iter(pbs.figures(results).values()))
     else:
         page = read_study_results(result.path).page
         figure = page.figures[main_figure_name(page)]
-    if problem := write_pictures({clear_links(plot.parent, plot.name): figure}):
+    if problem := write_pictures({plot: figure}, write=_overwrite):
         raise InputError(f"{result.path.name}/{problem}")
     svg = plot.read_text(encoding="utf-8")
     # plotly puts a random number into its ids, which would change the file at every run.
     if random_part := re.search(r'id="defs-(\w+)"', svg):
         svg = svg.replace(random_part[1], "plot")
-    replace_generated_file(plot, f"{svg}\n{result.stamp}")
+    _overwrite(plot, f"{svg}\n{result.stamp}")
 
 
 def write_index(folder: Path, redraw_all: bool = False) -> None:
@@ -362,12 +363,12 @@ def write_index(folder: Path, redraw_all: bool = False) -> None:
     Raise InputError as `draw_plot` does.
     """
     for result in find_stored_results(folder):
-        replace_generated_file(result.path / ANSWER, compute_answer(result) + "\n")
+        _overwrite(result.path / ANSWER, compute_answer(result) + "\n")
         if redraw_all or not (result.has_own_figure and result.has_current_plot):
             draw_plot(result)
-    replace_generated_file(folder / "README.md", render_index(folder))
+    _overwrite(folder / "README.md", render_index(folder))
     if (experiments := folder.parent / "experiments").is_dir():
-        replace_generated_file(experiments / "README.md", render_experiments_index(folder))
+        _overwrite(experiments / "README.md", render_experiments_index(folder))
 
 
 def main() -> int:

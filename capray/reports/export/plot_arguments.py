@@ -67,7 +67,8 @@ def load_plot_arguments(directory: Path) -> PlotArguments | None:
 
 
 def _hash_page(directory: Path) -> str:
-    return hashlib.sha256((directory / PLOT_PAGE).read_bytes()).hexdigest()
+    page = (directory / PLOT_PAGE).read_bytes().replace(b"\r\n", b"\n")  # git may convert these.
+    return hashlib.sha256(page).hexdigest()
 
 
 def _as_plain_value(value: Any) -> Any:

@@ -14,7 +14,7 @@ from capray.common.written_files import PLOT_PAGES
 from capray.errors import invalid_value, quote, warn_input
 from capray.sweep.storage.old_files import GENERATED_FILES
 
-# A release may append columns to a table, so only the first columns identify the kind of figure.
+# A release may append columns to a table, but these first columns identify the kind of figure.
 IDENTIFYING_COLUMNS = 6
 
 
@@ -38,7 +38,7 @@ def write_numbers_beside(figure: Path, text: str) -> None:
         elif not is_in_results and table.is_symlink():
             _note_kept_file(table, "it is a link")
         elif not is_in_results and table.exists() and not _has_same_header(table, text):
-            _note_kept_file(table, "this kind of figure did not write it")
+            _note_kept_file(table, "it has other columns than this figure")
         else:
             replace_generated_file(table, text)
     except OSError as error:
@@ -46,12 +46,13 @@ def write_numbers_beside(figure: Path, text: str) -> None:
 
 
 def _has_same_header(table: Path, text: str) -> bool:
+    """Return whether the CSV file `table` has the columns of `text`, or only its first ones."""
     if not table.is_file():
         return False
     header = text.partition("\n")[0].encode().split(b",")
     with table.open("rb") as file:
         stored = file.readline(1000).rstrip().split(b",")
-    return stored[:IDENTIFYING_COLUMNS] == header[:IDENTIFYING_COLUMNS]
+    return stored == header[: max(len(stored), IDENTIFYING_COLUMNS)]
 
 
 def _note_kept_file(table: Path, reason: str) -> None:

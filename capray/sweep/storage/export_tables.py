@@ -8,7 +8,6 @@ first columns identify a trial, and the most common metrics follow.
 from __future__ import annotations
 
 import errno
-import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain, groupby, islice
@@ -18,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 from capray.common.atomic_write import temporary_folder
 from capray.common.plain_data import Row
 from capray.common.text_files import FORMULA_START, escape_formula
-from capray.common.written_files import make_room
+from capray.common.written_files import install_draft
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
 from capray.sweep.storage.compact_rows import Names
@@ -151,8 +150,7 @@ def stream_tables(
         with temporary_folder(directory) as parts:
             _write_csv_and_parquet(rows, schema, parts, make_display_name_lookup(manifest))
             for name in wanted:
-                make_room(directory / name, parts / name)
-                os.replace(parts / name, directory / name)
+                install_draft(parts / name, directory / name)
     except polars.exceptions.PolarsError as error:  # This is how polars reports a full disk.
         raise OSError(errno.EIO, str(error).splitlines()[0]) from None
 

@@ -20,10 +20,11 @@ from capray.common.written_files import (
     adopt_files,
     is_written_by_capray,
     keep_users_file,
+    read_ledger,
     rename_and_say,
 )
 from capray.sweep.storage.manifest import SOURCES, Manifest
-from capray.user_files.user_sources import code_digest
+from capray.user_files.changed_files import has_digest
 
 SUPERSEDED_FILE = "superseded.jsonl"
 GENERATED_FILES = (*TRIAL_FILES, *DERIVED_FILES)
@@ -66,16 +67,15 @@ def forget_deleted_sources(directory: Path) -> None:
         is_deleted = name.startswith(f"{SOURCES}/") and not os.path.lexists(directory / name)
         return b"" if is_deleted else line[0]
 
-    ledger = directory / LEDGER
-    lines = ledger.read_bytes() if ledger.is_file() and not ledger.is_symlink() else b""
+    lines = read_ledger(directory)
     if (kept := LEDGER_LINE.sub(keep_if_present, lines)) != lines:
-        replace_file(ledger, kept)
+        replace_file(directory / LEDGER, kept)
 
 
-def adopt_earlier_copies(directory: Path, stored: Manifest) -> None:
+def adopt_listed_copies(directory: Path, stored: Manifest) -> None:
     """Count the unchanged sources and the histories that the manifest `stored` lists as capray's.
 
-    An earlier release recorded these copies only in the manifest.
+    `--fresh` must delete these copies even if the ledger is lost, because one may be a secret.
     """
     folder = directory / SOURCES
     digests = stored.get(SOURCES, {})
@@ -83,8 +83,7 @@ def adopt_earlier_copies(directory: Path, stored: Manifest) -> None:
     # The manifest's names are only compared, because one of them could lead out of the directory.
     files = [path for path in directory.glob("histories/*") if path.name in histories]
     for path in filter(Path.is_file, folder.rglob("*")):
-        if digest := digests.get(path.relative_to(folder).as_posix()):
-            data = path.read_bytes()
-            if digest == code_digest(data) or digest == code_digest(data.decode(errors="replace")):
-                files.append(path)
+        digest = digests.get(path.relative_to(folder).as_posix())
+        if digest and has_digest(path.read_bytes(), digest, is_code=path.suffix == ".py"):
+            files.append(path)
     adopt_files(directory, filter(Path.is_file, files))

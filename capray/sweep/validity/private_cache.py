@@ -3,9 +3,10 @@
 A row is valid for one version of capray and one state of the user's files. The cache is private to
 the user, and lies outside the results directory.
 
-The cache has one file for each results directory. The first line is an `Origin`, which identifies
+The cache has one such file for each results directory. The first line is an `Origin`, which identifies
 capray's version and the user's inputs. Each further line is a hash of that origin and one valid
-row, so a damaged line cannot make a row look valid.
+row, so a damaged line cannot make a row look valid. A second file has the digest by which
+`reports/drawn_pages.py` recognizes pages that need not be rendered again.
 
 The origin has the digests of private files, so only the owner may read the cache. Errors are
 ignored, because a sweep without the cache only has to verify more trials.
@@ -23,6 +24,7 @@ from typing import Any
 import msgspec
 
 FOLDER_VARIABLE = "CAPRAY_TRIAL_CACHE"
+PAGES_SUFFIX = ".pages"
 UNUSABLE = (OSError, RuntimeError, ValueError, msgspec.DecodeError)  # A user may even lack a home.
 
 
@@ -74,9 +76,22 @@ def add_valid_row(directory: Path, row_hash: bytes) -> None:
     _write_lines(directory, "ab", [row_hash])
 
 
-def _write_lines(directory: Path, mode: str, lines: list[bytes]) -> None:
+def read_pages_digest(directory: Path) -> bytes:
+    """Return the digest that `write_pages_digest` cached last, which is empty if there is none."""
+    try:
+        return _find_file(directory).with_suffix(PAGES_SUFFIX).read_bytes().strip()
+    except UNUSABLE:
+        return b""
+
+
+def write_pages_digest(directory: Path, digest: bytes) -> None:
+    """Cache the digest of a results directory's pages and of everything that they depend on."""
+    _write_lines(directory, "wb", [digest], PAGES_SUFFIX)
+
+
+def _write_lines(directory: Path, mode: str, lines: list[bytes], suffix: str = "") -> None:
     with suppress(*UNUSABLE):
-        path = _find_file(directory)
+        path = _find_file(directory).with_suffix(suffix)
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
         if mode == "wb":
             path.unlink(missing_ok=True)  # The old file may have wider permissions.

@@ -54,9 +54,18 @@ def test_only_the_same_kind_of_figure_replaces_the_numbers(sweep, tmp_path):
     table.write_text("axis,value,fixed,configuration,label,metric,mean,low,high,trials\n")
     capray.plot_curves(sweep, tmp_path / "a.svg", metrics=["latency_p99"])
     assert "latency_p99" in table.read_text()
-    with pytest.warns(InputWarning, match="this kind of figure did not write it"):
+    with pytest.warns(InputWarning, match="it has other columns than this figure"):
         capray.plot_over_time(sweep, tmp_path / "a.svg")
     assert "latency_p99" in table.read_text()
+
+
+def test_numbers_with_a_column_of_the_users_are_kept(sweep, tmp_path):
+    table = capray.plot_curves(sweep, tmp_path / "a.svg").with_suffix(".csv")
+    edited = table.read_text().replace("\n", ",my_notes\n")
+    table.write_text(edited)
+    with pytest.warns(InputWarning, match="it has other columns than this figure"):
+        capray.plot_curves(sweep, tmp_path / "a.svg")
+    assert table.read_text() == edited
 
 
 @pytest.mark.extended

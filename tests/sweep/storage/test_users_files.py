@@ -1,6 +1,6 @@
 """capray destroys no file of the user's in a results directory, and notices a cut file of its own."""
 
-import json
+import os
 import shutil
 import sys
 
@@ -91,20 +91,41 @@ def test_no_file_of_the_users_is_lost(tmp_path, monkeypatch, capsys, run_script,
     assert (out / "figures/curves.svg").read_bytes() == written["figures/curves.svg"]
 
 
+def convert_to_crlf(folder):
+    """Convert the text files as a checkout with `core.autocrlf=true` does."""
+    for name, content in read_files(folder).items():
+        if b"\0" not in content:
+            (folder / name).write_bytes(content.replace(b"\n", b"\r\n"))
+
+
 @pytest.mark.extended
-@pytest.mark.parametrize("is_earlier_release", [False, True])
-def test_caprays_own_files_are_replaced(tmp_path, run_script, is_earlier_release):
+@pytest.mark.parametrize("has_crlf", [False, True])
+def test_caprays_own_files_are_replaced(tmp_path, run_script, has_crlf):
     out = tmp_path / "out"
     run_script()
-    if is_earlier_release:
-        lines = map(str.split, (out / LEDGER).read_text().splitlines())
-        exports = {name.removeprefix("figures/"): it for it, name in lines if "figures/" in name}
-        (out / ".exported-figures.json").write_text(json.dumps(exports))
-        (out / LEDGER).unlink()
+    if has_crlf:
+        convert_to_crlf(out)
+    run_script("--seeds", "2")
     write_files(tmp_path, {"limits.csv": "2\n"})
-    run_script("--fresh", "--seeds", "2")
+    run_script("--fresh")
     assert list_renamed(out) == set()
     assert (out / "sources/limits.csv").read_text() == "2\n"
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("copy", ["clone", "crlf", "without the ledger"])
+def test_a_rerun_in_a_copy_changes_no_file(tmp_path, monkeypatch, run_script, copy):
+    run_script()
+    out = shutil.copytree(tmp_path / "out", tmp_path / "clone/out")
+    monkeypatch.chdir(out.parent)
+    if copy == "crlf":
+        convert_to_crlf(out)
+    elif copy == "without the ledger":
+        (out / LEDGER).unlink()
+    before = {name: (out / name).stat().st_mtime_ns for name in list_files(out) - {".lock"}}
+    run_script()
+    assert {name: (out / name).stat().st_mtime_ns for name in before} == before
+    assert list_files(out) - before.keys() <= {LEDGER, ".lock"}
 
 
 @pytest.fixture(scope="module")
@@ -161,3 +182,34 @@ def test_a_cut_table_is_written_again(finished, results, name, step):
         capray.write_report(results)
     assert (results.path / name).read_bytes() == (finished.path / name).read_bytes()
     assert list_renamed(results.path) == {name.replace(".", ".kept-1.")}
+
+
+def test_an_edit_survives_without_the_ledger(results):
+    (results.path / LEDGER).unlink()
+    table = results.path / "table.csv"
+    edited = table.read_text().replace("\n", ",my_notes\n")
+    table.write_text(edited)
+    capray.run_sweep(replace(SWEEP, seeds=SWEEP.seeds + 1), results.path, engine="local")
+    assert (results.path / "table.kept-1.csv").read_text() == edited
+    assert "my_notes" not in table.read_text()
+
+
+def test_equal_copies_are_kept_once(results):
+    for content in (b"first\n", b"second\n", b"first\r\n", b"second\n"):
+        (results.path / "plot.csv").write_bytes(content)
+        results.write_file("plot.csv", "generated")
+    kept = {name: (results.path / name).read_text() for name in list_renamed(results.path)}
+    assert kept == {"plot.kept-1.csv": "first\n", "plot.kept-2.csv": "second\n"}
+
+
+def test_line_endings_count_in_a_binary_file(results):
+    (results.path / "a.bin").write_bytes(b"\0\r\n")
+    assert results.write_file("a.bin", b"\0\n").read_bytes() == b"\0\n"
+    assert list_renamed(results.path) == {"a.kept-1.bin"}
+
+
+def test_a_read_only_ledger_stops_no_writer(results):
+    (results.path / LEDGER).chmod(0o444)
+    if os.access(results.path / LEDGER, os.W_OK):
+        pytest.skip("root can write to a read-only file")
+    assert results.write_file("a.txt", "new").read_text() == "new"
