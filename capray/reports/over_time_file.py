@@ -4,7 +4,7 @@ Its input is either the stored results of a sweep or the records of single trial
 counted in consecutive time intervals, whose length is the argument `window`.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypedDict, Unpack, overload
@@ -18,11 +18,10 @@ from capray.common.theme import DARK, LIGHT, join_names
 from capray.errors import InputError, duration_us, invalid_value, show_us
 from capray.plotting.curves.curves_svg import LEAST_WIDTH, WIDE
 from capray.plotting.drawing.restylable import build_restylable_figure
-from capray.plotting.over_time import records_plotly as of_records
 from capray.plotting.over_time.time_plotly import plot_time_curves
 from capray.plotting.over_time.time_svg import draw_time_svg
-from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
+from capray.replica import SECOND
 from capray.reports.curves_file import as_list, require_figure_format
 from capray.reports.export.files import (
     PictureFormat,
@@ -40,6 +39,7 @@ from capray.reports.pages.report_sections.over_time_section import (
 from capray.reports.pages.sweep_page import load_report_rows
 from capray.summaries.curves.axes import line_label, select_trials
 from capray.summaries.curves.several_results import rows_for_plotting
+from capray.summaries.over_time.record_rows import NamedRecords, build_record_curves
 from capray.summaries.over_time.time_caption import describe_time_curves, note_outdated_counts
 from capray.summaries.over_time.time_curves import (
     TIME_TITLE,
@@ -47,6 +47,7 @@ from capray.summaries.over_time.time_curves import (
     build_time_curves,
     has_counts,
     read_counts,
+    require_few_windows,
     select_longest_partitions,
     time_curves_as_csv,
 )
@@ -56,7 +57,6 @@ from capray.sweep.running.trial_replay import replay, scenario_of_row
 from capray.sweep.running.window_counts import add_window_counts
 from capray.sweep.storage.rows import results_directory
 
-NamedRecords = Mapping[str, Record | Iterable[Record]]
 StoredResults = str | Path | Results | LazyRows
 TimeSource = StoredResults | Sequence[StoredResults]
 
@@ -188,23 +188,23 @@ def plot_over_time(
     Requests are counted in consecutive time intervals of the length `window`. A request counts in
     the interval in which it was scheduled. An interval without requests is a gap in the line.
 
-    For results, each configuration gets a column, with separate lines for reads and writes. The
-    figure adds up the requests of all seeds at one point of the sweep. By default, that point is
-    the longest partition on the fewest nodes, and an HTML page has a menu of the cluster sizes. An
-    interval is split where the partition starts or heals, and is left out if only some seeds
-    reached it.
+    Each configuration gets a column, with separate lines for reads and writes, which add up the
+    requests of all seeds. Time counts from the start of the first partition. An interval is split
+    where the partition starts or heals, and is left out if only some seeds reached it.
+
+    Of a sweep's results, the figure shows one point. By default, that is the longest partition on
+    the fewest nodes, and an HTML page has a menu of the cluster sizes.
 
     The plotted trials are replayed if their stored counts do not fit `window`. They are also
     replayed if they have no counts, as in results from before version 0.11.0.
 
-    For records, the configurations are overlaid in a Plotly figure, and only `window` and `title`
-    apply.
+    For records, only `window` and `title` apply.
 
     Args:
         records: A results directory or a `Results` object. With a list
             such as `[simulated, real]`, the real trials of the same label, size and duration are
             drawn as markers over the simulated lines. Records are passed as a dictionary, which has
-            a name for each line with the record of one trial or the records of several seeds.
+            a name for each column with the record of one trial or the records of several seeds.
         path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
             `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
             For records, the second argument is `window` instead.
@@ -235,7 +235,7 @@ def plot_over_time(
         >>> partition = {"shape": "majority", "at": "2s", "for": "2s"}
         >>> scenario = {"policy": "abd", "nodes": 3, "faults": [partition], "duration": "6s"}
         >>> figure = plot_over_time({"ABD": simulate(scenario)}, window="2s")
-        >>> figure.data[0].y[1]  # The minority's availability from 2 s to 4 s.
+        >>> figure.data[0].y[1]  # The minority's reads in the partition's first 2 s.
         0.0
     """
     if isinstance(records, Mapping):
@@ -249,8 +249,10 @@ def plot_over_time(
         _refuse_for_records(
             path=path, labels=labels, where=where, dark=dark, width=width, font=font
         )
-        title = of_records.TITLE if title is None else title
-        return of_records.plot_over_time(records, "1s" if window is None else window, title)
+        curves = build_record_curves(records, _require_window(window) or SECOND)
+        caption = describe_time_curves(curves).brief
+        plot = plot_time_curves(curves, TIME_TITLE if title is None else title, caption)
+        return build_restylable_figure(plot)
     drawn, real = _open_results(records)
     require_picture_options((), width)
     if path is not None:
@@ -308,7 +310,7 @@ class _PlottedTrials:
         if window_us:
             length_us = stored.until_us - stored.since_us if stored else 0
             length_us = length_us or scenario_of_row(self.manifest, row).duration_us
-            of_records.require_few_windows(show_us(window_us), window_us, length_us)
+            require_few_windows(window_us, length_us)
         try:
             if is_real(self.manifest):
                 record = load_record(self.directory, row["record"])

@@ -1,13 +1,10 @@
 """Regenerate the manual's screenshots and its Kafka figure."""
 
-import json
-import re
 import sys
 from collections.abc import Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from capray import plot_over_time
 from capray.addons.play.animation.select_compared_policies import build_session_from_file
 from capray.addons.play.player_page import render_player_page
 from capray.addons.play.site.story_page import story_page
@@ -15,12 +12,16 @@ from capray.addons.play.site.story_presentation import load_presentation
 from capray.commands.experiment import parse_request
 from capray.plotting.curves.curves_svg import NARROW
 from capray.plotting.drawing.canvas import render_svg_versions
+from capray.plotting.over_time.time_svg import draw_time_svg
+from capray.replica import SECOND
 from capray.reports.pages.curves_html import OWN_PAGE
 from capray.simulation.trial import simulate
+from capray.summaries.over_time.record_rows import build_record_curves
+from capray.summaries.over_time.time_caption import describe_time_curves
 from capray.sweep.run import run_sweep
 from capray.sweep.specification.study_registry import import_study_module
 from capray.sweep.study_framework.scripts import load_script
-from generators.chromium import Browser, open_browser
+from generators.chromium import open_browser
 from generators.doc_pages import DOCS, IMAGES, code_blocks
 
 
@@ -35,8 +36,8 @@ def draw_kafka_outcomes() -> None:
         (IMAGES / name).write_text(svg, encoding="utf-8")
 
 
-def draw_textbook_over_time(browser: Browser, page: Path) -> None:
-    """Plot the stores of experiments/textbook.py over time as `page`, and save it in docs/images/."""
+def draw_textbook_over_time() -> None:
+    """Plot the stores of experiments/textbook.py over time, and save the figure in docs/images/."""
     script = load_script("textbook")
     sys.modules[script.__name__] = script  # A scenario finds its policy by the name of the module.
     partition = {"shape": "majority", "at": "5s", "for": "10s"}
@@ -45,21 +46,11 @@ def draw_textbook_over_time(browser: Browser, page: Path) -> None:
         name: [simulate(scenario | {"policy": store}, seed) for seed in range(8)]
         for name, store in script.STORES.items()
     }
-    figure = plot_over_time(records)
-    figure.write_html(page)
-    browser.open(page.as_uri())
+    curves = build_record_curves(records, SECOND)
+    caption = describe_time_curves(curves).brief
 
     def export(is_wide: bool, colours: Mapping[str, str]) -> str:
-        figure.update_layout(
-            font_color=colours["ink"], paper_bgcolor=colours["paper"], plot_bgcolor=colours["paper"]
-        )
-        figure.update_yaxes(gridcolor=colours["rule"])
-        size = {"width": OWN_PAGE if is_wide else NARROW, "height": figure.layout.height}
-        options = json.dumps({"format": "svg", "imageDataOnly": True, **size})
-        svg: str = browser.js(f"return Plotly.toImage({figure.to_json()}, {options})")
-        # Plotly's random ids would change the file at every run.
-        [random_id] = re.findall(r'id="defs-(\w+)"', svg)
-        return re.sub(r" trace[0-9a-f]{6}\b", "", svg.replace(random_id, "plot"))
+        return draw_time_svg(curves, OWN_PAGE if is_wide else NARROW, colours, caption=caption)
 
     for name, svg in render_svg_versions("textbook-over-time", export).items():
         (IMAGES / name).write_text(svg, encoding="utf-8")
@@ -89,4 +80,4 @@ def take_screenshots() -> None:
         browser.open(lesson.as_uri())
         browser.js("page.next(); page.go(page._end(4))")  # Ann reads who has the seat.
         browser.screenshot(IMAGES / "play.png", 0, 0, 1300, 800)
-        draw_textbook_over_time(browser, Path(folder, "over_time.html"))
+    draw_textbook_over_time()

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.common.theme import format_count, name_or_count_configurations
+from capray.common.theme import format_count, join_names, name_or_count_configurations
 from capray.errors import warn_input
 from capray.measures.measure import WINDOW_COUNTS
 from capray.replica import SECOND
@@ -37,6 +37,11 @@ class TimeCaption(NamedTuple):
     caveats: Sequence[str]
 
     @property
+    def brief(self) -> str:
+        """The caption without the conditions."""
+        return " ".join([*self.opening, *self.caveats])
+
+    @property
     def text(self) -> str:
         """The whole caption."""
         return " ".join([*self.opening, *self.conditions, *self.caveats])
@@ -48,9 +53,15 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
     real = [row for column in curves.columns for row in column.real_rows]
     source = "real" if rows[0].get("real_server") else "simulated"
     trials = _count_trials([len(column.rows) for column in curves.columns], source)
-    point = f"on {format_count(curves.nodes, 'node')}"
-    if any(row["duration_us"] for row in rows):
-        point += f" with a partition of {format_partition_duration(rows[0]['duration'])}"
+    sizes = sorted({row["nodes"] for row in rows})  # Only records can differ in these.
+    durations = dict.fromkeys(row["duration"] for row in rows if row["duration_us"])
+    point = f"on {join_names([*map(str, sizes[:-1]), format_count(sizes[-1], 'node')], 'or')}"
+    if len(durations) > MOST_NAMED:
+        point += " with partitions of different durations"
+    elif durations:
+        point += (
+            f" with a partition of {join_names([*map(format_partition_duration, durations)], 'or')}"
+        )
     window = f"{curves.window_us / SECOND:g} s"
     opening = [f"Each line counts the requests of {trials} {point}, in windows of {window}."]
     if any(it.since_us % curves.window_us for line in curves.lines for it in line.values[1:]):
@@ -108,7 +119,7 @@ def _describe_other_faults(curves: TimeCurves) -> Iterator[str]:
     """Yield sentences that name the faults other than the partition, and the trials with them."""
     names: dict[str, list[str]] = {}
     for column in curves.columns:
-        if faults := column.rows[0].get(BROKE):
+        if faults := next((row[BROKE] for row in column.rows if row.get(BROKE)), ""):
             names.setdefault(faults, []).append(column.name)
     for faults, own in names.items():
         yield f"The {_trials_of(own, curves)} ran with {faults}."

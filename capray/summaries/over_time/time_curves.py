@@ -16,6 +16,7 @@ from typing import Literal, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
+from capray.errors import invalid_value, show_us
 from capray.measures.inputs.phases import Span
 from capray.measures.measure import WINDOW_COUNTS
 from capray.replica import SECOND
@@ -25,6 +26,7 @@ from capray.sweep.running.window_counts import Kind, TrialCounts, parse_counts, 
 from capray.sweep.storage.compact_rows import CompactRow
 
 TIME_TITLE = "Availability and stale reads over time"
+MOST_WINDOWS = 10_000
 MOST_REPORTED_COLUMNS = 48  # A report or an export with more configurations omits the figure.
 # A real partition heals a few milliseconds before or after the planned time. Within this fraction of
 # a window, the figure uses the planned time, so that all real trials have the same windows.
@@ -168,6 +170,14 @@ def has_counts(rows: Sequence[Row], window_us: int = 0) -> bool:
         WINDOW_COUNTS in row and not (window_us and window_us % read_counts(row).window_us)
         for row in rows
     )
+
+
+def require_few_windows(window_us: int, length_us: int) -> None:
+    """Raise InputError if a trial of `length_us` has more than `MOST_WINDOWS` such intervals."""
+    shortest_us = length_us // MOST_WINDOWS + 1
+    if window_us < shortest_us:
+        accepts = f"{show_us(shortest_us)} or more, which gives at most {MOST_WINDOWS:,} windows"
+        raise invalid_value("window", show_us(window_us), accepts)
 
 
 def build_stored_time_curves(rows: Sequence[Row]) -> Iterator[TimeCurves]:

@@ -10,11 +10,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from capray.common.plain_data import Row
-from capray.measures.inputs.phases import sides_of
-from capray.measures.side_names import name_side, side_order
-from capray.record.record import FaultWindow, Record
 from capray.summaries.points.partition_sides import (
-    AVAILABILITY_OF,
     SIDES,
     list_given_names,
     locate_numbered_sides,
@@ -27,7 +23,6 @@ from capray.sweep.running.window_counts import (
     MOST_SIDES,
     TrialCounts,
     numbered_side,
-    side_of,
 )
 
 NUMBERED = frozenset(map(numbered_side, range(MOST_SIDES)))
@@ -82,36 +77,3 @@ def translate_sides(
             [a or b for a, b in zip(given, names)] if len(given) == len(names) else given or names
         )
     return translated, order
-
-
-class RecordSides:
-    """Names the sides in the figure of records. `order` has the names in the order of the panels."""
-
-    def __init__(self, records: Sequence[Record]) -> None:
-        partitions = [(it, record.nodes) for record in records for it in record.faults if it.groups]
-        # These rows have only the columns from which the sides are read.
-        rows = [
-            {AVAILABILITY_OF + side: 1 for side in sides_of(partition.groups, nodes)}
-            for partition, nodes in partitions
-        ]
-        self._common = name_common_sides(rows)
-        self.order = [
-            self.name(group[0], partition, nodes)
-            for partition, nodes in partitions
-            for group in sorted(filter(None, partition.groups), key=side_order)
-        ]
-
-    def name(self, node: int, partition: FaultWindow | None, nodes: int) -> str:
-        """Return the display name of the side of `partition` on which the client of `node` is.
-
-        `nodes` is the cluster size. `node` is negative for a client that is on no side.
-        """
-        stored = side_of(node, partition, nodes)
-        if partition is None or stored not in NUMBERED:
-            return stored
-        groups = sorted(filter(None, partition.groups), key=side_order)
-        position = next(at for at, group in enumerate(groups) if node in group)
-        if self._common and "majority" not in sides_of(partition.groups, nodes):
-            return self._common[position]
-        name = name_side(groups[position], partition)
-        return _TITLES.get(name, name)

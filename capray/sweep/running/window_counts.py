@@ -161,15 +161,25 @@ def count_trial(scenario: Scenario, seen: TrialData, window_us: int = 0) -> Tria
     `window_us` is the length of an interval. If it is 0, a length is chosen with which the counts
     fit into about `MOST_BYTES`.
     """
+    workload_us = min(scenario.duration_us + seen.record.extension_us, seen.record.end)
+    return count_requests(seen, workload_us, window_us, _planned_length_us(scenario))
+
+
+def count_requests(
+    seen: TrialData, workload_us: int, window_us: int, planned_us: int = 0
+) -> TrialCounts:
+    """Count a trial as `count_trial` does, until `workload_us` or its last request if that is later.
+
+    If `window_us` is 0, the intervals are fitted to a partition that lasts `planned_us`.
+    """
     ops = seen.history
     origin_us = seen.calendar.cuts[0].at if seen.calendar.cuts else 0
     last_us = int(ops.due[~ops.final].max(initial=0))
-    workload_us = min(scenario.duration_us + seen.record.extension_us, seen.record.end)
     end_us = max(workload_us, last_us + 1)
     span = -origin_us, end_us - origin_us
     partitions = [
         [(since - origin_us, until - origin_us) for since, until in phases]
-        for phases in spans_by_fault(seen.record, end_us, "partition")
+        for phases in _spans_of_partitions(seen.record, end_us)
     ]
     splits_us = _find_boundaries(partitions, span)
     selections = list(_select_requests(seen))
@@ -183,20 +193,18 @@ def count_trial(scenario: Scenario, seen: TrialData, window_us: int = 0) -> Tria
             series.append(CountedSeries(side, kind, _join(total), _join(bad)))
         return TrialCounts(length_us, *span, _limit_spans(partitions), staleness_of(seen), series)
 
-    counts = count_in(window_us) if window_us else _fit_counts(count_in, scenario, span)
+    counts = count_in(window_us) if window_us else _fit_counts(count_in, planned_us, span)
     lowest_nodes = _find_lowest_nodes(seen.calendar.cuts)
     return msgspec.structs.replace(counts, splits_us=splits_us, lowest_nodes=lowest_nodes)
 
 
-def _fit_counts(
-    count_in: Callable[[int], TrialCounts], scenario: Scenario, span: Span
-) -> TrialCounts:
+def _fit_counts(count_in: Callable[[int], TrialCounts], planned_us: int, span: Span) -> TrialCounts:
     """Return a trial's counts, with intervals that are long enough to keep the stored data small.
 
     `count_in` counts the requests for a given length of interval. That length is doubled until the
     counts fit into `MOST_BYTES`, or at most `FEWEST_WINDOWS` intervals remain.
     """
-    window_us = choose_window_us(_planned_length_us(scenario))
+    window_us = choose_window_us(planned_us)
     while span[1] - span[0] > MOST_WINDOWS * window_us:
         window_us *= 2
     while True:
@@ -322,22 +330,13 @@ def staleness_of(seen: TrialData) -> Staleness:
     return "unknown" if seen.stale is None else "lower bound"
 
 
-def active_spans(record: Record, end_us: int) -> Iterator[Span]:
-    """Yield the (start, end) of each period in which a fault was active.
+def _spans_of_partitions(record: Record, end_us: int) -> Iterator[list[Span]]:
+    """Yield, for each partition of a trial, a list of the periods in which it split the network.
 
-    A flapping partition gives one period for each phase in which the network was split.
-    """
-    return chain(*spans_by_fault(record, end_us))
-
-
-def spans_by_fault(record: Record, end_us: int, kind: str = "") -> Iterator[list[Span]]:
-    """Yield, for each fault of a trial, a list of the (start, end) periods in which it was active.
-
-    The periods are cut off at `end_us`. If `kind` is given, such as "partition", faults of other
-    kinds are skipped.
+    A flapping partition has several periods. The periods are cut off at `end_us`.
     """
     for number, fault in enumerate(record.faults):
-        if kind and fault.kind != kind:
+        if fault.kind != "partition":
             continue
         healed = [edge for of, *span in record.whole if of == number for edge in span]
         edges = [fault.at, *healed, end_us if fault.until is None else fault.until]

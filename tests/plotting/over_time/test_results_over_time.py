@@ -18,6 +18,7 @@ from capray.measures.inputs.trial_data import trial_data_of
 from capray.record.stored_records import load_record
 from capray.reports import over_time_file
 from capray.simulation.trial import resolve_scenario
+from capray.summaries.over_time.record_rows import build_record_curves
 from capray.summaries.over_time.time_caption import describe_time_curves
 from capray.summaries.over_time.time_curves import build_time_curves
 from capray.sweep.running.trial_replay import replay
@@ -328,8 +329,8 @@ def test_the_sides_have_the_order_and_the_names_of_the_tables(tmp_path, shape, t
         == titles
     )
     record = replay(results.manifest(), results.rows()[0])
-    panels = capray.plot_over_time({"it": record}).layout.annotations
-    assert [it.text for it in panels[:-1]] == [f"<b>Availability, {it}</b>" for it in titles]
+    [column] = build_record_curves({"it": record}, S).columns
+    assert list(column.sides) == titles
 
 
 def test_sides_with_unknown_nodes_keep_their_numbers_and_get_a_warning(tmp_path):

@@ -56,7 +56,6 @@ def time_section(rows: Sequence[Row]) -> str:
     figures = {}
     for curves in build_stored_time_curves(rows):
         caption = describe_time_curves(curves)
-        text = " ".join([*caption.opening, *caption.caveats])
-        figure = with_caption(_draw(curves, DESKTOP), text, ANCHOR)
+        figure = with_caption(_draw(curves, DESKTOP), caption.brief, ANCHOR)
         figures[curves.nodes] = figure + folded_notes(caption.conditions) + fold_time_values(curves)
     return f"<h2>{TIME_TITLE}</h2>{with_size_menu(figures)}" if figures else ""
