@@ -140,15 +140,15 @@ class TimeFigure:
             curves.nodes: time_plot_as_html(curves, caption if self.shows_caption else "")
             for curves, caption in zip(self._sizes, captions)
         }
-        body = with_size_menu(figures)
+        omitted = ""
         if self._unreplayed_sizes:
             sizes = join_names([f"{nodes:d}" for nodes in self._unreplayed_sizes])
-            body += (
+            omitted = (
                 f"<p class=hint>This page omits the trials on {sizes} nodes, which would have to be "
                 "replayed. To see them, pass their size to <code>plot_over_time</code>, as in "
                 f'<code>where={{"nodes": {self._unreplayed_sizes[0]:d}}}</code>.</p>'
             )
-        return figure_page_text(self.title, body)
+        return figure_page_text(self.title, with_size_menu(figures), omitted)
 
 
 class _Options(TypedDict, total=False):

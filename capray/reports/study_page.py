@@ -15,7 +15,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import unknown_name
 from capray.reports.pages.figure_html import figure_as_html, split_off_title
-from capray.reports.pages.html import collapsible_section, write_page
+from capray.reports.pages.html import HtmlPage, Section, collapsible_section, join_sections
 from capray.reports.pages.page_commands import split_recorded_command
 from capray.reports.pages.plot_page import write_plot_page
 from capray.reports.pages.report_sections.trial_table import trials_table
@@ -67,17 +67,17 @@ def write_study(
     rows: Sequence[Row],
     question: str,
     page: Page,
-    single: str = "",
+    single: Section | str = "",
 ) -> None:
     """Write a study's HTML report to `path`.
 
-    `single` is the HTML of the section with the timelines of single trials.
+    `single` is the section with the timelines of single trials.
     """
     drawn = [  # Each entry holds an anchor, a heading and HTML.
         (name, *figure_as_html(name, figure, page.narrow.get(name)))
         for name, figure in page.figures.items()
     ]
-    first = page.drawn
+    first = Section(page.drawn)
     if drawn and not first:
         _, _, first = drawn.pop(0)
     others = [(anchor_of(part.heading), *part) for part in page.parts if part.text]
@@ -90,13 +90,13 @@ def write_study(
         f"<dt>{name}</dt><dd class={name}>{html.escape(value)}</dd>"
         for name, value in run_details.items()
     )
-    table = trials_table(rows, manifest, deadline_of(manifest)) if page.trials else ""
+    table = trials_table(rows, manifest, deadline_of(manifest)) if page.trials else Section()
     reading = (
         collapsible_section("reading", "How to read this page", page.reading)
         if page.reading
-        else ""
+        else Section()
     )
-    sections = [
+    sections: list[tuple[str, str, Section | str]] = [
         *(
             (anchor, heading, section(anchor, heading, text))
             for anchor, heading, text in drawn + others
@@ -108,23 +108,25 @@ def write_study(
     ]
     sections = [(anchor, heading, text) for anchor, heading, text in sections if text]
     if caveats := describe_answer_caveats(rows, manifest):
-        first = f"<p class=hint>{html.escape(caveats)}</p>{first}"
-    answer = f"<section id=answer><p class=lead>{page.answer}</p>{first}</section>"
-    write_page(
-        path,
+        first = join_sections(f"<p class=hint>{html.escape(caveats)}</p>", first)
+    answer = join_sections(
+        f"<section id=answer><p class=lead>{page.answer}</p>", first, "</section>"
+    )
+    trials = format_count(manifest.get("trials") or 0, "trial")
+    HtmlPage(
         f"capray: {manifest.get('name', 'study')}",
-        html.escape(
-            f"{manifest.get('name', '')}; {format_count(manifest.get('trials') or 0, 'trial')}"
-        ),
-        [(anchor, heading) for anchor, heading, _ in sections],
         [correction_paragraph(rows, manifest), answer, *(text for _, _, text in sections)],
         question,
+        html.escape(f"{manifest.get('name', '')}; {trials}"),
+        nav=[(anchor, heading) for anchor, heading, _ in sections],
+    ).write(path)
+
+
+def section(anchor: str, heading: str, body: Section | str) -> Section:
+    """Wrap `body` in a section element with an anchor and a heading."""
+    return join_sections(
+        f"<section id={anchor}><h2>{html.escape(heading)}</h2>", body, "</section>"
     )
-
-
-def section(anchor: str, heading: str, text: str) -> str:
-    """Wrap HTML in a section element with an anchor and a heading."""
-    return f"<section id={anchor}><h2>{html.escape(heading)}</h2>{text}</section>"
 
 
 def anchor_of(heading: str) -> str:
@@ -140,10 +142,10 @@ def draw(directory: str | Path) -> Path:
     return write_study_report(read_study_results(directory), Path(directory))
 
 
-def write_study_report(studied: StudyResults, directory: Path, single: str = "") -> Path:
+def write_study_report(studied: StudyResults, directory: Path, single: Section | str = "") -> Path:
     """Write report.html for study results that were already read, and return its path.
 
-    `single` is the HTML of the section with the timelines of single trials.
+    `single` is the section with the timelines of single trials.
     """
     path = clear_links(directory, "report.html")
     question = studied.study.question

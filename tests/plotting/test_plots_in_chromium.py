@@ -67,7 +67,7 @@ def figure():
 
 def write_plotly_forms(figure, page, forms):
     plots = [embed_plot(f"as-drawn-{form}", figure.to_plotly(as_drawn=form)) for form in forms]
-    page.write_text(figure_page_text("", "".join(plots)), encoding="utf-8")
+    page.write_text(figure_page_text("", *plots), encoding="utf-8")
     return page
 
 
@@ -161,7 +161,7 @@ def test_plots_of_several_results_are_legible(browser, tmp_path):
         figure = capray.plot_curves(group)
         parts += [figure._repr_svg_(), embed_plot(str(number), figure.to_plotly(as_drawn=True))]
     page = tmp_path / "several.html"
-    page.write_text(figure_page_text("", "".join(parts)), encoding="utf-8")
+    page.write_text(figure_page_text("", *parts), encoding="utf-8")
     assert find_text_faults(browser, page, [830]) == []
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 
 def extract_embedded_data(page: str) -> dict[str, Any]:
-    """Return the values that `embed_json` stored in a finished page, keyed by name."""
+    """Return the values that the sections stored in a finished page, keyed by name."""
     match = re.search(r"<script type='text/plain' id='packed-data'>(.*?)</script>", page)
     lines = zlib.decompress(base64.b64decode(match[1])).decode().split("\n") if match else []
     entries = (line.partition("\t") for line in lines if line)

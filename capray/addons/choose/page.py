@@ -157,5 +157,5 @@ def _summarize_sides(answer: Recommendation, trials: CandidateTrials) -> Partiti
         summary = summarize_partition(
             [row], scenario.nodes, str(place["duration"]), scenario.workload.deadline_us
         )
-        stores += summary.stores
-    return summary._replace(stores=tuple(stores))
+        stores += summary.configurations
+    return summary._replace(configurations=tuple(stores))

@@ -103,7 +103,7 @@ class SettingsGridDrawing(Drawing):
         if summary is not None:
             if not self.wide:
                 self.y += 8
-            self._dots(summary.stores[number], summary)
+            self._dots(summary.configurations[number], summary)
         if not self.wide:
             self.y += 6
         below = self._bars(number, top if self.wide else self.y)
@@ -117,7 +117,7 @@ class SettingsGridDrawing(Drawing):
 
     def _dots(self, configuration: DatabaseSummary, summary: PartitionSummary) -> None:
         """Draw a candidate's request outcomes as dots, with the availability of each side."""
-        dots = DotsDrawing(summary._replace(stores=(configuration,)), NARROW, self.colours)
+        dots = DotsDrawing(summary._replace(configurations=(configuration,)), NARROW, self.colours)
         blocks = dots.blocks(tuple(side.machines for side in configuration.sides))
         dots.requests(blocks, list(configuration.sides))
         dots.lines(blocks, -2)

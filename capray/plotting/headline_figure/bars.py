@@ -61,7 +61,7 @@ WIDE, NARROW = BarLayout(830, 404, 92), BarLayout(358, 179, 122)
 
 
 def draw_headline_bars(
-    cut: PartitionSummary,
+    summary: PartitionSummary,
     wide: bool = True,
     colours: Mapping[str, str] = LIGHT,
     titled: bool = False,
@@ -69,19 +69,19 @@ def draw_headline_bars(
     real: PartitionSummary | None = None,
     explains_terms: bool = True,
 ) -> str:
-    """Return the bar figure of the configurations in `cut` as SVG.
+    """Return the bar figure of the configurations in `summary` as SVG.
 
     `titled` adds the headline, for a picture that is used alone. With `clicks`, a click on a row in
     the report shows one of its trials. `real` has results of the same configurations on real
     servers, which are drawn as diamonds. With `explains_terms`, the caption defines terms such as
     RPO.
     """
-    figure = BarsDrawing(cut, WIDE if wide else NARROW, colours, real)
+    figure = BarsDrawing(summary, WIDE if wide else NARROW, colours, real)
     if titled:
-        figure.title(headline(cut)[0], wide)
+        figure.title(headline(summary)[0], wide)
     figure.draw_legend()
     figure.draw_headings()
-    for heading, members in cut.groups:
+    for heading, members in summary.groups:
         if heading:
             figure.y += 20
             figure.text(MARGIN, heading, 14 if wide else 13.5, weight=700)
@@ -105,35 +105,43 @@ class BarsDrawing(Drawing):
 
     def __init__(
         self,
-        cut: PartitionSummary,
+        summary: PartitionSummary,
         layout: BarLayout,
         colours: Mapping[str, str],
         real: PartitionSummary | None,
     ) -> None:
         super().__init__(layout.width, {**colours, "lost": LINES["red"]})
-        self.cut, self.layout, self.is_wide = cut, layout, layout is WIDE
+        self.summary, self.layout, self.is_wide = summary, layout, layout is WIDE
         self.real = (
-            {configuration.label: configuration for configuration in real.stores} if real else {}
+            {configuration.label: configuration for configuration in real.configurations}
+            if real
+            else {}
         )
-        configurations = (*cut.stores, *self.real.values())
+        configurations = (*summary.configurations, *self.real.values())
         self.shows_rpo = has_rpo(configurations)
         self.most_lost = max(max(self._losses(it), default=0) for it in configurations)
 
-    def _losses(self, store: DatabaseSummary) -> tuple[float, ...]:
+    def _losses(self, configuration: DatabaseSummary) -> tuple[float, ...]:
         """Return each trial's data loss: in seconds if the figure shows the RPO, or as a count."""
         if self.shows_rpo:
-            return tuple(time_us / 1e6 for time_us in store.lost_times_us)
-        return store.lost_counts
+            return tuple(time_us / 1e6 for time_us in configuration.lost_times_us)
+        return configuration.lost_counts
 
     def draw_legend(self) -> None:
         """Explain every fill and marker that the figure has."""
-        sides = [side for configuration in self.cut.stores for side in configuration.sides]
+        sides = [
+            side for configuration in self.summary.configurations for side in configuration.sides
+        ]
         entries = (
             ("answered", "Succeeded", True),
             ("stale", "Stale read", any(any(side.stale_parts) for side in sides)),
-            ("lost", "Acknowledged, later lost", any(it.lost_writes for it in self.cut.stores)),
+            (
+                "lost",
+                "Acknowledged, later lost",
+                any(it.lost_writes for it in self.summary.configurations),
+            ),
             ("missing", "Rejected or timed out", True),
-            ("trials", "Single trials", any(map(self._shows_trials, self.cut.stores))),
+            ("trials", "Single trials", any(map(self._shows_trials, self.summary.configurations))),
             ("real", "Real servers", bool(self.real)),
         )
         x = float(self.width)
@@ -153,10 +161,10 @@ class BarsDrawing(Drawing):
 
     def draw_headings(self) -> None:
         """Write the headings of the bars and of the columns."""
-        centre, sizes = self.layout.centre, self.cut.sides
+        centre, sizes = self.layout.centre, self.summary.sides
         title, left, right = "Availability", "", "all clients"
-        if any(len(configuration.sides) > 1 for configuration in self.cut.stores):
-            title += f" in a partition for {format_partition_duration(self.cut.length)}"
+        if any(len(configuration.sides) > 1 for configuration in self.summary.configurations):
+            title += f" in a partition for {format_partition_duration(self.summary.length)}"
             left, right = "other sides", "largest side"
         if len(sizes) == 2:
             left, right = (format_count(nodes, "node") for nodes in sizes)
@@ -180,55 +188,61 @@ class BarsDrawing(Drawing):
         self.y += 22
         self.path(f"M{MARGIN} {self.y:g}H{self.width - MARGIN:g}", "rule", 1)
 
-    def draw_row(self, store: DatabaseSummary) -> None:
+    def draw_row(self, configuration: DatabaseSummary) -> None:
         """Draw one configuration, and move `y` below it."""
-        names = wrap(store.name, 36 if self.is_wide else 44) or [""]
+        names = wrap(configuration.name, 36 if self.is_wide else 44) or [""]
         if self.is_wide:
             top = self.y
             for number, text in enumerate(names):
                 self.text(MARGIN + 8, text, 12.5, down=15 + 15 * number)
-            self._draw_columns(store)
-            self._draw_sides(store)
+            self._draw_columns(configuration)
+            self._draw_sides(configuration)
             self.y = max(self.y, top + ROW + 15 * (len(names) - 1))
         else:
             self._write_lines(names, 13, "ink")
             self.y += 3
-            self._draw_sides(store)
+            self._draw_sides(configuration)
             self.y -= 4
-            is_wrong = store.truth is False or store.overwrites
-            results = list_results(store, self.shows_rpo)
+            is_wrong = configuration.truth is False or configuration.overwrites
+            results = list_results(configuration, self.shows_rpo)
             self._write_lines(wrap(results, 52), 12, "said" if is_wrong else "faint")
         notes = [
-            line for note in self._explain(store) for line in wrap(note, self.layout.width // 7)
+            line
+            for note in self._explain(configuration)
+            for line in wrap(note, self.layout.width // 7)
         ]
         self._write_lines(notes, 11.5, "faint")
         self.y += 6 if notes or not self.is_wide else 0
 
     def draw_caption(self, explains_terms: bool) -> None:
         """Write the caption, which states the trials' conditions and explains numbers and markers."""
-        sentences = list(describe_figure(self.cut, bool(self.real)))
+        sentences = list(describe_figure(self.summary, bool(self.real)))
         if explains_terms:
-            sentences += explain_terms(self.cut)
+            sentences += explain_terms(self.summary)
         if not self.in_page:  # A page has these sentences beside the figure.
-            sentences += [self.cut.never_worked.finding, *self.cut.hidden.findings]
-            sentences.append(self.cut.hidden.counts)
+            sentences += [self.summary.never_worked.finding, *self.summary.hidden.findings]
+            sentences.append(self.summary.hidden.counts)
         text = make_units_nonbreaking(" ".join(filter(None, sentences)))
         self.y += 6
         self._write_lines(wrap(text, int(self.width / 6.3)), 11.5, "faint", MARGIN)
         self.y += 6
 
-    def _explain(self, store: DatabaseSummary) -> list[str]:
+    def _explain(self, configuration: DatabaseSummary) -> list[str]:
         """Return the notes below a configuration's row.
 
         The notes can give the sizes of the sides (`split 1|4`), the faults other than the
         partition, and the reason for the database's behaviour. Sizes and faults that the whole
         figure shares are not repeated in each row.
         """
-        sizes = "|".join(str(side.machines) for side in store.sides)
+        sizes = "|".join(str(side.machines) for side in configuration.sides)
         parts = (
-            f"split {sizes}" if len(store.sides) > 1 and len(self.cut.sides) != 2 else "",
-            f"with {store.broke or 'no other fault'}" if store.broke != self.cut.broke else "",
-            store.why if len(self.cut.stores) <= MOST_EXPLAINED else "",
+            f"split {sizes}"
+            if len(configuration.sides) > 1 and len(self.summary.sides) != 2
+            else "",
+            f"with {configuration.broke or 'no other fault'}"
+            if configuration.broke != self.summary.broke
+            else "",
+            configuration.why if len(self.summary.configurations) <= MOST_EXPLAINED else "",
         )
         return list(filter(None, parts))
 
@@ -239,44 +253,51 @@ class BarsDrawing(Drawing):
             self.y += 15
             self.text(x, line, size, colour)
 
-    def _draw_columns(self, store: DatabaseSummary) -> None:
+    def _draw_columns(self, configuration: DatabaseSummary) -> None:
         """Write the stale reads, the lost writes and the verdict beside the bars."""
 
         def write(x: float, text: str, is_wrong: bool, anchor: str) -> None:
             colour, weight = ("said", 700) if is_wrong else ("faint", 400)
             self.text(x, text, 12 if len(text) < 9 else 11, colour, weight, anchor, 15)
 
-        write(STALE_END, format_stale_reads(store), bool(store.stale), "end")
-        verdict = format_verdict(store)
+        write(STALE_END, format_stale_reads(configuration), bool(configuration.stale), "end")
+        verdict = format_verdict(configuration)
         write(VERDICT_CENTRE, verdict, verdict == "no", "middle")
-        lost = format_loss_in_figure(store, self.shows_rpo)
+        lost = format_loss_in_figure(configuration, self.shows_rpo)
         if len(lost.replace(GROWTH_MARK, "")) > 5:  # Words take the place of the bar.
-            write(LOST_END - 26, lost, bool(store.lost_writes or store.overwrites), "start")
+            write(
+                LOST_END - 26,
+                lost,
+                bool(configuration.lost_writes or configuration.overwrites),
+                "start",
+            )
             return
-        write(LOST_END, lost, bool(store.lost_writes), "end")
+        write(LOST_END, lost, bool(configuration.lost_writes), "end")
         scale = LOST_WIDTH / (self.most_lost or 1)
-        losses = self._losses(store)
+        losses = self._losses(configuration)
         self._draw_box("lost", LOST_LEFT, LOST_LEFT + scale * _mean(losses), self.y + 4)
         if has_distinct_outcomes(losses, is_fraction=False):
             places = [LOST_LEFT + scale * loss for loss in losses]
             self._draw_trials(places, self.y + BELOW_BAR)
-        if (real := self.real.get(store.label)) and real.lost_counts and self.most_lost:
+        if (real := self.real.get(configuration.label)) and real.lost_counts and self.most_lost:
             x = LOST_LEFT + scale * _mean(self._losses(real))
             self._draw_marker(x, self.y + ROW / 2)
 
-    def _draw_sides(self, store: DatabaseSummary) -> None:
+    def _draw_sides(self, configuration: DatabaseSummary) -> None:
         """Draw the availability bar of each side of the partition for one configuration.
 
         The largest side's bar is right of the partition line. The other bars are stacked on its
         left.
         """
-        top, real = self.y, self.real.get(store.label)
-        for index in (-1, *range(len(store.sides) - 1)):
+        top, real = self.y, self.real.get(configuration.label)
+        for index in (-1, *range(len(configuration.sides) - 1)):
             self.y = top + ROW * max(0, index)
-            real_side = real.sides[index] if real and len(real.sides) == len(store.sides) else None
-            self._draw_bar(store.sides[index], 1 if index < 0 else -1, real_side)
+            real_side = (
+                real.sides[index] if real and len(real.sides) == len(configuration.sides) else None
+            )
+            self._draw_bar(configuration.sides[index], 1 if index < 0 else -1, real_side)
         self.y += ROW
-        if len(store.sides) > 1:
+        if len(configuration.sides) > 1:
             line = f"M{self.layout.centre} {top + 2:g}V{self.y:g}"
             self.path(line, "cut", 1.5, 'stroke-dasharray="4 3"')
 
@@ -318,14 +339,16 @@ class BarsDrawing(Drawing):
             stripes = (f"M{left + at:g} {top:g}v{BAR_HEIGHT}" for at in range(3, int(width), 4))
             self.path("".join(stripes), "paper", 1)
 
-    def _shows_trials(self, store: DatabaseSummary) -> bool:
+    def _shows_trials(self, configuration: DatabaseSummary) -> bool:
         """Return whether a configuration's row has a dot for each trial below one of its bars.
 
         The dots are drawn if the trials fall into distinct outcomes.
         """
-        if self.is_wide and has_distinct_outcomes(self._losses(store), is_fraction=False):
+        if self.is_wide and has_distinct_outcomes(self._losses(configuration), is_fraction=False):
             return True
-        return any(has_distinct_outcomes(side.values, is_fraction=True) for side in store.sides)
+        return any(
+            has_distinct_outcomes(side.values, is_fraction=True) for side in configuration.sides
+        )
 
     def _draw_trials(self, places: Sequence[float], y: float) -> None:
         """Draw a dot for each trial, on a line that spans their range."""

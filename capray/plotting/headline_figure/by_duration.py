@@ -85,26 +85,28 @@ class PanelSubject(NamedTuple):
 
 
 def draw_duration_panels(
-    cuts: Sequence[PartitionSummary], colours: Mapping[str, str] = PAGE
+    summaries: Sequence[PartitionSummary], colours: Mapping[str, str] = PAGE
 ) -> list[str]:
     """Return an SVG panel of availability, stale reads and lost writes for each configuration.
 
-    `cuts` holds one summary for each partition duration at one cluster size, in ascending order.
+    `summaries` holds one summary for each partition duration at one cluster size, in ascending order.
     """
     configurations = {
         configuration.label: configuration
-        for partition in cuts
-        for configuration in partition.stores
+        for partition in summaries
+        for configuration in partition.configurations
     }
-    lengths = [partition.length for partition in cuts]
+    lengths = [partition.length for partition in summaries]
     panels = []
     for label in dict.fromkeys(
-        configuration.label for partition in reversed(cuts) for configuration in partition.stores
+        configuration.label
+        for partition in reversed(summaries)
+        for configuration in partition.configurations
     ):
         by_duration = {
             partition.length: summary
-            for partition in cuts
-            for summary in partition.stores
+            for partition in summaries
+            for summary in partition.configurations
             if summary.label == label
         }
         sides = configurations[label].sides
@@ -133,7 +135,9 @@ def draw_duration_panels(
             if any(line.points for line in lines)
             else 0
         )
-        place = PanelSubject(configurations[label].name, label, cuts[0].nodes, lengths, omitted)
+        place = PanelSubject(
+            configurations[label].name, label, summaries[0].nodes, lengths, omitted
+        )
         panels.append(draw_panel(place, lines, colours))
     return panels
 

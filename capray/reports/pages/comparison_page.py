@@ -15,7 +15,7 @@ from capray.measures.readings import NO_VALUE, Kind, mark_bound
 from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.reports.pages.curves_html import curves_as_html
-from capray.reports.pages.html import collapsible_section, write_page
+from capray.reports.pages.html import HtmlPage, Section, collapsible_section
 from capray.reports.pages.report_sections.trial_table import table_of_results
 from capray.reports.pages.sections import definitions_section
 from capray.summaries.comparison.compared_values import format_value
@@ -66,7 +66,9 @@ def write_comparisons(
     legend = [line.name for line in curves.series] or [tick.text for tick in ticks]
     if len(legend) != len(results):
         legend = [comparisons[0][0].names[0], *(it.names[1] for it, _ in comparisons)]
-    sections = [f"<section id=overlay>{curves_as_html(curves)}</section>" if curves.panels else ""]
+    sections: list[Section | str] = [
+        f"<section id=overlay>{curves_as_html(curves)}</section>" if curves.panels else ""
+    ]
     for number, (narration, table) in enumerate(comparisons, 1):
         suffix = f"-{number}" if number > 1 else ""
         in_figure = legend[0], legend[number]
@@ -81,10 +83,10 @@ def write_comparisons(
         if len(results) == 2
         else f"A comparison of {len(results)} results"
     )
-    write_page(path, f"capray: {title}", html.escape(title), [], sections, heading)
+    HtmlPage(f"capray: {title}", sections, heading, html.escape(title)).write(path)
 
 
-def _list_trials(results: Sequence[PlottedResult], names: Sequence[str]) -> str:
+def _list_trials(results: Sequence[PlottedResult], names: Sequence[str]) -> Section:
     """Return the table of all trials, in which each label ends with the name of its result."""
     named = (
         ([{**row, OF_RESULT: name} for row in sort_rows(result.rows)], result.manifest, name)

@@ -6,7 +6,13 @@ from capray.common.theme import make_units_nonbreaking
 from capray.plotting.curves.curves_svg import NARROW, draw_curves_svg
 from capray.plotting.curves.plotly_sheet import Plain, plot_curves_as_drawn
 from capray.plotting.drawing.canvas import PAGE, render_responsive
-from capray.reports.pages.html import embed_plot, figure_page_text, folded_notes
+from capray.reports.pages.html import (
+    Section,
+    embed_plot,
+    figure_page_text,
+    folded_notes,
+    join_sections,
+)
 from capray.reports.pages.plotted_values import fold_curve_values
 from capray.summaries.curves.panels import Curves
 
@@ -17,7 +23,7 @@ OWN_PAGE = 830  # With this width, the text stays legible in a window of half a 
 
 def curves_as_html(curves: Curves, anchor: str = "curves") -> str:
     """Return HTML with the curves as an SVG figure, followed by their caption."""
-    return with_caption(_draw(curves, DESKTOP), curves.caption + HINT, anchor)
+    return with_caption(_draw(curves, DESKTOP), curves.caption + HINT, anchor).html
 
 
 def _draw(curves: Curves, width: int) -> str:
@@ -26,10 +32,10 @@ def _draw(curves: Curves, width: int) -> str:
     )
 
 
-def with_caption(drawn: str, text: str, anchor: str = "curves") -> str:
-    """Return the HTML of a figure above its caption, with the ID `anchor`."""
+def with_caption(drawn: Section | str, text: str, anchor: str = "curves") -> Section:
+    """Return a figure above its caption, with the ID `anchor`."""
     caption = f"<figcaption class=hint>{escape(make_units_nonbreaking(text))}</figcaption>"
-    return f"<figure class=curves id={anchor}>{drawn}{caption}</figure>"
+    return join_sections(f"<figure class=curves id={anchor}>", drawn, caption, "</figure>")
 
 
 def curves_in_report(curves: Curves, anchor: str = "curves") -> str:
@@ -43,13 +49,14 @@ def curves_as_page(curves: Curves) -> str:
     plot = plot_curves_as_drawn(curves._replace(title=""))
     forms = plot_or_drawing("curves", plot, _draw(curves, OWN_PAGE))
     return figure_page_text(
-        curves.title, with_caption(forms, curves.caption) + fold_curve_values(curves)
+        curves.title, with_caption(forms, curves.caption), fold_curve_values(curves)
     )
 
 
-def plot_or_drawing(name: str, plot: Plain, drawn: str) -> str:
-    """Return HTML with a figure in two forms: the interactive `plot` and the static SVG `drawn`.
+def plot_or_drawing(name: str, plot: Plain, drawn: str) -> Section:
+    """Return a figure in two forms: the interactive `plot` and the static SVG `drawn`.
 
     The page shows the SVG in a narrow browser window or without JavaScript.
     """
-    return f"<div class=interactive>{embed_plot(name, plot)}</div><div class=still>{drawn}</div>"
+    still = f"<div class=still>{drawn}</div>"
+    return join_sections("<div class=interactive>", embed_plot(name, plot), "</div>", still)

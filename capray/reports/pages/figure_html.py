@@ -12,7 +12,14 @@ from typing import Any
 
 from capray.plotting.drawing.canvas import wrap_evenly
 from capray.plotting.drawing.style import legend_room
-from capray.reports.pages.html import embed_plot, figure_to_dict, height_of, page_text
+from capray.reports.pages.html import (
+    HtmlPage,
+    Section,
+    embed_plot,
+    figure_to_dict,
+    height_of,
+    join_sections,
+)
 
 TITLE, LINE = 52, 44  # the heights of a two-line title and a one-line legend, in pixels
 WHOLE = 900  # A figure taller than this many pixels does not fit into a window.
@@ -22,18 +29,18 @@ PHONE = 360
 def figure_to_standalone_html(figure: Any, narrow: Any = None) -> str:
     """Return an offline HTML page that shows `figure`, or the figure `narrow` on a phone."""
     title, drawn = figure_as_html("alone", figure, narrow)
-    return page_text(title or "A figure", "", (), [drawn])
+    return HtmlPage(title or "A figure", [drawn]).render()
 
 
-def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, str]:
-    """Return a plotly figure's title, and HTML for the figure with its subtitle as a caption.
+def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, Section]:
+    """Return a plotly figure's title, and the figure with its subtitle as a caption.
 
     `narrow` replaces the figure on a phone.
     """
     made, title, subtitle = split_off_title(figure)
     other = adapt_for_phone(made) if narrow is None else split_off_title(narrow, PHONE)[0]
     drawn = embed_plot(name, made, other, made["layout"].get("width", 0))
-    return title, f"{drawn}<p class=caption>{html.escape(subtitle)}</p>"
+    return title, join_sections(drawn, f"<p class=caption>{html.escape(subtitle)}</p>")
 
 
 def adapt_for_phone(made: Mapping[str, Any], name_length: int = 40) -> dict[str, Any] | None:

@@ -1,7 +1,7 @@
 """Assemble a self-contained HTML page from `page.html`, `page.css`, `page.js` and its sections.
 
-Sections embed their data with `embed_json`. `page_text` collects that data into lines of the form
-name, tab, JSON. The lines and plotly.js are stored deflated (RFC 1950) and base64-encoded, which
+Each `Section` brings the data that the page's script needs for it, which the page stores as lines of
+name, tab and JSON. The lines and plotly.js are stored deflated (RFC 1950) and base64-encoded, which
 takes about a third of the space. Browsers since 2023 unpack them with `DecompressionStream`.
 
 The page draws a figure only when the figure is about to scroll into view, or before printing. Each
@@ -11,10 +11,10 @@ figure's box has its final height from the start, so that the layout does not sh
 import base64
 import html
 import json
-import re
 import time
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cache
 from pathlib import Path
 from string import Template
@@ -39,8 +39,6 @@ HERE = Path(__file__).parent
 CSS, JS, FRAME = (
     (HERE / name).read_text(encoding="utf-8") for name in ("page.css", "page.js", "page.html")
 )
-# plotly.js takes 2 MB, so a page has it only for a figure's box or for a study's own script.
-PLOTLY_USE = re.compile(r"""class=['"]?plot\b|\bPlotly\.""")
 # This Content-Security-Policy blocks everything that is not embedded in the page.
 POLICY = (
     "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; "
@@ -63,7 +61,37 @@ def plotly_js() -> str:
     return f"{head}this, (() => {{{body}}})));{tail}" if begins and ends else text
 
 
-_STATUS_TAG = "<p class=status id=status>"
+@dataclass(frozen=True)
+class Section:
+    """A part of a page, which is false if it has no HTML.
+
+    Attributes:
+        html: The markup.
+        data: The values that the page's script reads, as JSON by name.
+        needs_plotly: Whether the script draws a Plotly figure in this part. plotly.js takes 2 MB,
+            so other pages omit it.
+    """
+
+    html: str = ""
+    data: Mapping[str, str] = field(default_factory=dict)
+    needs_plotly: bool = False
+
+    def __bool__(self) -> bool:
+        return bool(self.html)
+
+    def with_data(self, values: Mapping[str, Any]) -> Section:
+        """Return the section with further values for the page's script."""
+        return replace(self, data={**self.data, **{name: as_json(values[name]) for name in values}})
+
+
+def join_sections(*parts: Section | str, separator: str = "") -> Section:
+    """Concatenate sections and pieces of HTML, and merge their data."""
+    sections = [Section(part) if isinstance(part, str) else part for part in parts]
+    return Section(
+        separator.join(section.html for section in sections if section),
+        {name: text for section in sections for name, text in section.data.items()},
+        any(section.needs_plotly for section in sections),
+    )
 
 
 class Status(NamedTuple):
@@ -76,70 +104,56 @@ class Status(NamedTuple):
     renew_s: float = 0.0
 
 
-def _reload_attributes(status: Status | None) -> str:
-    if status is None or status.renew_s <= 0:
-        return ""
-    return f"data-renew={status.renew_s:.0f} data-written={time.time():.0f}"
+class HtmlPage(NamedTuple):
+    """The contents of a page.
 
-
-def read_status_message(page: str) -> str:
-    """Return the progress message in a live report's HTML, or "" if the page has none."""
-    return page.partition(_STATUS_TAG)[2].partition("</p>")[0]
-
-
-def replace_status(page: str, status: Status) -> str:
-    """Return a live report's HTML with the progress message and the reload interval of `status`."""
-    start = FRAME.index("$attributes")
-    rest = page[page.index(">", start) :]
-    rest = rest.replace(_STATUS_TAG + read_status_message(rest), _STATUS_TAG + status.message, 1)
-    return page[:start] + _reload_attributes(status) + rest
-
-
-def write_page(path: Path, *page: Any, **more: Any) -> None:
-    """Write a self-contained HTML page atomically. The other arguments are those of `page_text`."""
-    text = page_text(*page, **more)
-    path.parent.mkdir(parents=True, exist_ok=True)
-    replace_file(path, text)
-
-
-def page_text(
-    title: str,
-    overline: str,
-    nav: Sequence[tuple[str, str]],
-    sections: Sequence[str],
-    heading: str = "",
-    status: Status | None = None,
-    subtitle: str = "",
-) -> str:
-    """Return a self-contained HTML page with these sections, their data and all scripts.
-
-    `overline` is a line of HTML above the heading, and `subtitle` is plain text below the heading.
-    `heading` defaults to `title`. `nav` lists links to sections as pairs of anchor and text.
+    `heading` defaults to `title`. `overline` is a line of HTML above the heading, and `subtitle` is
+    plain text below it. `nav` lists links to sections as pairs of anchor and text.
     """
-    text = "\n".join(sections)
-    lines = "\n".join(f"{name}\t{value}" for name, value in EMBEDDED.findall(text))
-    has_library = PLOTLY_USE.search(text) is not None
-    return Template(FRAME).substitute(
-        attributes=_reload_attributes(status),
-        policy=POLICY,
-        title=html.escape(title),
-        css=f"{theme.css()}\n{CSS}",
-        heading=html.escape(heading or title),
-        said=overline,
-        subtitle=f"<p class=kicker id=subtitle>{html.escape(subtitle)}</p>" if subtitle else "",
-        status="" if status is None else f"{_STATUS_TAG}{status.message}</p>",
-        links="".join(f"<a href='#{anchor}'>{html.escape(name)}</a>" for anchor, name in nav),
-        sections=EMBEDDED.sub("", text),
-        data=embed_compressed("packed-data", lines),
-        library=_library() if has_library else "",
-        js=JS,
-    )
+
+    title: str
+    sections: Sequence[Section | str]
+    heading: str = ""
+    overline: str = ""
+    subtitle: str = ""
+    nav: Sequence[tuple[str, str]] = ()
+
+    def render(self, status: Status | None = None) -> str:
+        """Return the self-contained page, with its data and all scripts."""
+        body = join_sections(*self.sections, separator="\n")
+        lines = "\n".join(f"{name}\t{text}" for name, text in body.data.items())
+        renew_s = status.renew_s if status else 0
+        subtitle = html.escape(self.subtitle)
+        return Template(FRAME).substitute(
+            attributes=f"data-renew={renew_s:.0f} data-written={time.time():.0f}"
+            if renew_s
+            else "",
+            policy=POLICY,
+            title=html.escape(self.title),
+            css=f"{theme.css()}\n{CSS}",
+            heading=html.escape(self.heading or self.title),
+            said=self.overline,
+            subtitle=subtitle and f"<p class=kicker id=subtitle>{subtitle}</p>",
+            status=f"<p class=status id=status>{status.message}</p>" if status else "",
+            links="".join(f"<a href='#{to}'>{html.escape(name)}</a>" for to, name in self.nav),
+            sections=body.html,
+            data=embed_compressed("packed-data", lines),
+            library=_library() if body.needs_plotly else "",
+            js=JS,
+        )
+
+    def write(self, path: Path, status: Status | None = None) -> None:
+        """Write the page atomically."""
+        text = self.render(status)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        replace_file(path, text)
 
 
-def figure_page_text(title: str, figure: str) -> str:
-    """Return a page on which the HTML of one figure fills the window's width."""
+def figure_page_text(title: str, *figure: Section | str) -> str:
+    """Return a page on which one figure, which consists of these parts, fills the window's width."""
     kind = "alone" if title else "alone untitled"
-    return page_text(title or "A figure", "", (), [f"<div class='{kind}'>{figure}</div>"])
+    body = join_sections(f"<div class='{kind}'>", *figure, "</div>")
+    return HtmlPage(title or "A figure", [body]).render()
 
 
 @cache
@@ -147,24 +161,21 @@ def _library() -> str:
     return embed_compressed("packed-plotly", plotly_js())
 
 
-def embed_plot(name: str, figure: Any, narrow: Any = None, width: int = 0) -> str:
-    """Return the HTML box and the embedded data from which the page's script draws a plotly figure.
+def embed_plot(name: str, figure: Any, narrow: Any = None, width: int = 0) -> Section:
+    """Return the box and the data from which the page's script draws a plotly figure.
 
     A narrow window shows the figure `narrow` instead, or scrolls sideways if there is none.
     """
     made, kind, place = figure_to_dict(figure), "plot", f"data-figure='data-{name}'"
     style = f"--high:{height_of(made)}px" + (f";--wide:{width}px" if width else "")
-    data = embed_json(f"data-{name}", made)
+    data = {f"data-{name}": made}
     if narrow is not None:
-        other, kind, place = (
-            figure_to_dict(narrow),
-            "plot two",
-            f"{place} data-narrow='narrow-{name}'",
-        )
+        other = data[f"narrow-{name}"] = figure_to_dict(narrow)
+        kind = "plot two"
+        place += f" data-narrow='narrow-{name}'"
         style += f";--high-narrow:{height_of(other)}px"
-        data += embed_json(f"narrow-{name}", other)
     box = f"<div class='{kind}' id='fig-{name}' {place} style='{style}'></div>"
-    return f"<div class=scroll>{box}</div>{data}"
+    return Section(f"<div class=scroll>{box}</div>", needs_plotly=True).with_data(data)
 
 
 def figure_to_dict(figure: Any) -> Mapping[str, Any]:
@@ -180,36 +191,21 @@ def height_of(made: Mapping[str, Any]) -> int:
     return int(made["layout"].get("height") or 450)
 
 
-FOLDED = """
-<section id={anchor}><details class=fold><summary><h2>{heading}</h2>{inside}</summary>
-{body}</details></section>"""
-
-
-def collapsible_section(anchor: str, heading: str, body: str, inside: str = "") -> str:
-    """Return a folded HTML section that opens on a click or when a link points into the section.
+def collapsible_section(
+    anchor: str, heading: str, body: Section | str, inside: str = ""
+) -> Section:
+    """Return a folded section that opens on a click or when a link points into the section.
 
     `inside` is a short description of the contents, which is shown beside the heading.
     """
     description = html.escape(inside or INSIDE.get(anchor, ""))
-    return FOLDED.format(
-        anchor=anchor,
-        heading=html.escape(heading),
-        body=body,
-        inside=f" <span class=faint>{description}</span>" if description else "",
+    return join_sections(
+        f"\n<section id={anchor}><details class=fold><summary><h2>{html.escape(heading)}</h2>",
+        description and f" <span class=faint>{description}</span>",
+        "</summary>\n",
+        body,
+        "</details></section>",
     )
-
-
-EMBEDDED = re.compile(r"<script type='application/json' id='([^']+)'>([^<]*)</script>")
-
-
-def embed_json(name: str, value: Any) -> str:
-    """Return a script element that holds `value` as JSON. A string must already be JSON.
-
-    `page_text` later removes the element and adds its content to the page's compressed data.
-    """
-    text = value if isinstance(value, str) else as_json(value)
-    text = text.replace("<", "\\u003c")
-    return f"<script type='application/json' id='{name}'>{text}</script>"
 
 
 def as_json(value: Any) -> str:

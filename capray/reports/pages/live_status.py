@@ -1,14 +1,9 @@
 """The status line of a live report, which says how far its sweep is and whether it still runs."""
 
-from pathlib import Path
 from typing import Any
 
-from capray.common.atomic_write import replace_generated_file
 from capray.common.theme import format_count
-from capray.reports.pages.html import Status, read_status_message, replace_status
 from capray.sweep.storage.manifest import Manifest
-
-RUNNING = "the sweep is running"
 
 
 def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> str:
@@ -20,9 +15,11 @@ def status_words(where: dict[str, Any], running: bool, manifest: Manifest) -> st
     counts = f"<b>{where['done']:,} of {format_count(where['total'], 'trial')}</b>"
     counts += f", {where['failed']:,} failed" if where["failed"] else ""
     if running and where.get("missing"):
-        return f"{counts}: {RUNNING}, and this page updates as trials finish."
+        return f"{counts}: the sweep is running, and this page updates as trials finish."
     if running:
-        return f"{counts}: {RUNNING}. Every point has a trial, and more seeds will follow."
+        return (
+            f"{counts}: the sweep is running. Every point has a trial, and more seeds will follow."
+        )
     return f"{counts}: {describe_how_to_resume(manifest)}"
 
 
@@ -34,12 +31,3 @@ def describe_how_to_resume(manifest: Manifest) -> str:
     is_fresh = "--fresh" in str(manifest.get("command", "")).split()
     without = ", but without <code>--fresh</code>" if is_fresh else ""
     return f"the sweep was stopped. To resume it, run the same command again{without}."
-
-
-def mark_page_as_stopped(page: Path, manifest: Manifest) -> None:
-    """Make a live report say that its sweep was stopped, without rendering the report again."""
-    text = page.read_text("utf-8")
-    counts, is_running, _ = read_status_message(text).partition(f": {RUNNING}")
-    if is_running:
-        stopped = Status(f"{counts}: {describe_how_to_resume(manifest)}")
-        replace_generated_file(page, replace_status(text, stopped))

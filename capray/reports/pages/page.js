@@ -95,7 +95,7 @@
   // the keyboard can scroll a box only if the box can get the focus
   function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, .scroll')) box.tabIndex = 0; }
   function showCut() {
-    cuts ??= read('cuts');
+    cuts ??= read('points');
     if (length.value !== rendered.get(length)) wanted = length.value;
     wanted ??= length.value;
     const {lengths: own} = cuts[size.value], options = [...length.options];

@@ -8,7 +8,7 @@ from capray.common.atomic_write import clear_links, write_file
 from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.reports.pages.curves_html import curves_as_page
 from capray.reports.pages.figure_html import figure_as_html
-from capray.reports.pages.html import figure_page_text
+from capray.reports.pages.html import Section, figure_page_text
 from capray.summaries.curves.correction_notes import describe_pending_corrections, note_corrections
 from capray.summaries.curves.panels import Curves
 from capray.sweep.results import Results
@@ -36,12 +36,12 @@ def write_plot_page(
         page = curves_as_page(figure._replace(title=figure.title or title, caption=caption))
     else:
         if isinstance(figure, str):
-            body = _embed_drawing(figure, narrow)
+            body = Section(_embed_drawing(figure, narrow))
         else:
             own_title, body = figure_as_html("alone", figure, narrow)
             title = own_title or title
         caption = f"{caption} {describe_pending_corrections(shown)}".strip()
-        page = figure_page_text(title, f"{body}<p class=caption>{escape(caption)}</p>")
+        page = figure_page_text(title, body, f"<p class=caption>{escape(caption)}</p>")
     path = clear_links(directory, PLOT_PAGE)
     write_file("plot", path, page)
     return path

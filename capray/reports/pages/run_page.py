@@ -24,7 +24,7 @@ from capray.explaining.trial.summary import summarize_trial
 from capray.measures.findings import unit_of
 from capray.measures.readings import IN_SENTENCE, Kind, read, word
 from capray.record.record import Record
-from capray.reports.pages.html import LESSON, collapsible_section, write_page
+from capray.reports.pages.html import LESSON, HtmlPage, Section, collapsible_section
 from capray.reports.pages.report_sections.labels_and_captions import definition_of
 from capray.reports.pages.report_sections.trial_section import trial_section
 from capray.reports.pages.sections import correction_paragraph, run_section
@@ -75,7 +75,7 @@ def write_run(
     if story is not None:
         title, heading = story.title or title, story.line
         first = f"<section id=story><p>{escape(outcome)}</p>{story.steps}</section>"
-    sections = [
+    sections: list[Section | str] = [
         correction_paragraph([row], manifest),
         first,
         verdicts and f"<section id=verdicts><dl class=run>{verdicts}</dl></section>",
@@ -85,7 +85,7 @@ def write_run(
         run_section([row], manifest),
     ]
     kicker = KICKER.format(title=escape(title.rstrip(".")), lesson=LESSON)
-    write_page(path, f"capray: {heading}", kicker, [], list(filter(None, sections)), heading)
+    HtmlPage(f"capray: {heading}", sections, heading, kicker).write(path)
 
 
 def _measures(row: Row) -> str:

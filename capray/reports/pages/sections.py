@@ -12,7 +12,7 @@ from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.record.stored_records import is_real
-from capray.reports.pages.html import collapsible_section
+from capray.reports.pages.html import Section, collapsible_section
 from capray.reports.pages.page_commands import build_reproduce_command, split_recorded_command
 from capray.reports.pages.report_sections.labels_and_captions import (
     DEFINITIONS,
@@ -144,7 +144,7 @@ def _describe_repetition(rows: Sequence[Row], manifest: Manifest) -> str:
     return command + (REPLAY if len(rows) > 1 and manifest.get("kind") == "sweep" else "")
 
 
-def definitions_section() -> str:
+def definitions_section() -> Section:
     """Return the folded HTML section that defines every metric."""
     rows: list[TableRow] = [
         (TableCell(html=f"<code>{it.measure}</code>"), KINDS[it.of], it.text, it.source)

@@ -43,8 +43,9 @@ class ScriptAnswer(msgspec.Struct, frozen=True):
 
 
 class StoredAnswer(NamedTuple):
-    """The first sentence of an experiment's answer, and an HTML section with the rest and the plot."""
+    """An experiment's answer, its first sentence, and an HTML section with the rest and the plot."""
 
+    text: str
     heading: str
     section: str
 
@@ -105,4 +106,6 @@ def load_stored_answer(
     parts = [f"<p class=lead>{escape(line)}</p>" for line in lines]
     if caveats := describe_answer_caveats(rows, manifest):
         parts.append(f"<p>{escape(caveats)}</p>")
-    return StoredAnswer(heading, f"<section id=stored-answer>{''.join(parts + below)}</section>")
+    return StoredAnswer(
+        text, heading, f"<section id=stored-answer>{''.join(parts + below)}</section>"
+    )

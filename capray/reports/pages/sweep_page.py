@@ -1,7 +1,7 @@
 """Write the HTML report of a sweep from its result rows and a few full trial records.
 
 The report opens with the headline and the main figures, and the details follow. This module orders
-the sections, which the other modules of this package build. `write_early_report` writes a shorter
+the sections, which the other modules of this package build. `build_early_report` builds a shorter
 report while the sweep is running.
 
 The page is meant to stay below 10 MB, of which the compressed plotly.js takes 2 MB. The table of
@@ -13,21 +13,20 @@ metrics end once they exceed `further_metrics.FIGURE_BYTES`. Custom figures have
 import html
 import json
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from capray.common.plain_data import Row
 from capray.explaining.trial.faults import FaultDetails
 from capray.plotting.headline_figure.by_duration import draw_bound_panels
 from capray.record.record import Record
-from capray.reports.pages.curves_html import curves_in_report
 from capray.reports.pages.figure_html import figure_as_html
-from capray.reports.pages.html import LESSON, Status, collapsible_section, write_page
+from capray.reports.pages.html import LESSON, HtmlPage, Section, collapsible_section, join_sections
 from capray.reports.pages.report_sections.first_screen import SweepOverview, build_sweep_overview
 from capray.reports.pages.report_sections.further_metrics import further_metrics_section
 from capray.reports.pages.report_sections.labels_and_captions import CAPTIONS
 from capray.reports.pages.report_sections.theory_section import theorem_section
-from capray.reports.pages.report_sections.trial_section import link_violations, trial_section
+from capray.reports.pages.report_sections.trial_section import SingleTrials, trial_section
 from capray.reports.pages.report_sections.trial_table import (
     COORDINATES,
     FIRST,
@@ -151,47 +150,44 @@ def write_report(
     normalized = normalize_rows(add_display_names(rows, manifest))
     curves = curves or build_curves(normalized, manifest, x=x, by=by)
     overview = build_sweep_overview(normalized, manifest, curves.varies)
-    sections = {
-        "curves": _curves(curves),
-        "single": trial_section(
-            _with_display_names(trials, manifest),
-            notes=notes,
-            trial_notes=trial_notes,
-            fault_details=asked,
-            among=_count_trials_by_digest(rows),
-        ),
-        "theorem": theorem_section(normalized, manifest, overview.shown),
-        "numbers": overview.numbers(),
-        "further": further_metrics_section(normalized, manifest, curves, x, by),
-        "allowed": _limits_section(normalized, overview),
-        "trials": table,
-        "definitions": definitions_section(),
-    }
+    single = trial_section(
+        _with_display_names(trials, manifest),
+        notes=notes,
+        trial_notes=trial_notes,
+        fault_details=asked,
+        among=_count_trials_by_digest(rows),
+    )
+    sections: list[Section | str] = [
+        single,
+        theorem_section(normalized, manifest, overview.shown),
+        overview.numbers(),
+        further_metrics_section(normalized, manifest, curves, x, by),
+        _limits_section(normalized, overview),
+        table,
+        definitions_section(),
+    ]
     manifest = manifest if at_last is None else at_last()
-    sections["run"] = run_section(normalized, manifest)
-    answer = load_stored_answer(path.parent, manifest, rows)
-    _write(path, overview, sections, rows, manifest, own, answer=answer)
+    sections.append(run_section(normalized, manifest))
+    heading, lead = _lead(overview, own, load_stored_answer(path.parent, manifest, rows))
+    first = overview.first(_link_lesson(path), not heading, curves, _link_evidence(rows, single))
+    _build_page(heading or overview.sentence, [lead, first, *sections], rows, manifest).write(path)
 
 
-def write_early_report(
-    rows: Sequence[Row],
-    manifest: Manifest,
-    trials: Sequence[tuple[str, Record]],
-    path: Path,
-    status: Status,
-) -> None:
-    """Write the preliminary report of an unfinished sweep, without the expensive sections."""
+def build_early_report(
+    rows: Sequence[Row], manifest: Manifest, trials: Sequence[tuple[str, Record]], path: Path
+) -> HtmlPage:
+    """Return the report of an unfinished sweep for `path`, without the expensive sections."""
     rows = sort_rows(rows, variants_of(manifest))
     normalized = normalize_rows(add_display_names(rows, manifest))
     curves = build_curves(normalized, manifest)
     overview = build_sweep_overview(normalized, manifest, curves.varies)
-    sections = {
-        "curves": _curves(curves),
-        "single": trial_section(trials, light=True),
-        "numbers": overview.numbers(),
-        "run": run_section(normalized, manifest),
-    }
-    _write(path, overview, sections, rows, manifest, (), status)
+    sections: list[Section | str] = [
+        overview.first(_link_lesson(path), True, curves),
+        trial_section(trials, light=True),
+        overview.numbers(),
+        run_section(normalized, manifest),
+    ]
+    return _build_page(overview.sentence, sections, rows, manifest)
 
 
 def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
@@ -201,86 +197,71 @@ def _count_trials_by_digest(rows: Sequence[Row]) -> dict[str, int]:
     return {str(row.get("record")): runs[place] for row, place in zip(rows, places)}
 
 
-def _curves(curves: Curves) -> str:
-    """Return the curves figure, or nothing if the trials do not vary along any axis."""
-    return curves_in_report(curves) if curves.varies else ""
+def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> Section:
+    """Return the section that compares the measured availability with the highest possible.
 
-
-def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> str:
-    """Return the HTML section that compares the measured availability with the highest possible.
-
-    The section covers the cluster size that the report opens with. Return "" if the trials of that
+    The section covers the cluster size that the report opens with. It is empty if the trials of that
     size did not record the highest availability that their replica placement allows.
     """
     nodes, _ = overview.shown
-    lengths = [length for size, length in overview.cuts if size == nodes]
+    lengths = [length for size, length in overview.partitions if size == nodes]
     rows_of_size = [row for row in tidied if row["nodes"] == nodes]
     drawn = "".join(draw_bound_panels(rows_of_size, lengths))
     if not drawn:
-        return ""
+        return Section()
     body = f"<div class=panels>{drawn}</div>{render_caption(CAPTIONS['allowed'])}"
     return collapsible_section("allowed", CAPTIONS["allowed"].heading, body)
 
 
-def _write(
-    path: Path,
-    overview: SweepOverview,
-    sections: Mapping[str, str],
-    rows: Sequence[Row],
-    manifest: Manifest,
-    own: Sequence[tuple[str, str]],
-    status: Status | None = None,
-    answer: StoredAnswer | None = None,
-) -> None:
-    """Assemble the sections and write the report.
-
-    An experiment's stored `answer` and a script's custom figures (`own`) come first, and give the
-    page its heading.
-    """
-    drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
-    heading = drawn[0][0] if drawn else ""
-    figures = "".join(figure for _, figure in drawn)
-    # The nine-database sweep's answer is the usual headline, and its plot is the usual curves.
-    if answer and html.escape(overview.verdict) not in html.escape(answer.heading) + answer.section:
-        heading = answer.heading
-        figures = answer.section + figures
-    elif figures and (failure := overview.cuts[overview.shown].never_worked).finding:
-        figures = f"<p class=lead>{html.escape(str(failure))}</p>{figures}"
-    lesson = NEW if (path.parent / LESSON).exists() else ""
-    first = overview.first(lesson, not heading, sections["curves"], _link_evidence(rows, sections))
-    write_page(
-        path,
+def _build_page(
+    heading: str, sections: Sequence[Section | str], rows: Sequence[Row], manifest: Manifest
+) -> HtmlPage:
+    return HtmlPage(
         f"capray: {manifest.get('name', 'report')}",
+        [correction_paragraph(rows, manifest), *sections],
+        heading,
         _kicker(rows, manifest),
-        [],
-        [
-            correction_paragraph(rows, manifest),
-            *([f"<section id=own>{figures}</section>"] if figures else []),
-            first,
-            *(text for name, text in sections.items() if text and name != "curves"),
-        ],
-        heading or overview.sentence,
-        status,
-        subtitle=summarize_engines(manifest),
+        summarize_engines(manifest),
     )
 
 
-def _link_evidence(rows: Sequence[Row], sections: Mapping[str, str]) -> str:
+def _lead(
+    overview: SweepOverview, own: Sequence[tuple[str, str]], answer: StoredAnswer | None
+) -> tuple[str, Section]:
+    """Return the heading and the section of an experiment's answer and its custom figures (`own`).
+
+    These open the page. Both are empty if the experiment has neither.
+    """
+    drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
+    heading = drawn[0][0] if drawn else ""
+    parts: list[Section | str] = [figure for _, figure in drawn]
+    # The nine-database sweep's answer is the usual headline, and its plot is the usual curves.
+    if answer and overview.verdict not in answer.text:
+        heading = answer.heading
+        parts.insert(0, answer.section)
+    elif parts and (failure := overview.partitions[overview.shown].never_worked).finding:
+        parts.insert(0, f"<p class=lead>{html.escape(str(failure))}</p>")
+    return heading, join_sections("<section id=own>", *parts, "</section>") if parts else Section()
+
+
+def _link_lesson(report: Path) -> str:
+    return NEW if report.with_name(LESSON).exists() else ""
+
+
+def _link_evidence(rows: Sequence[Row], single: SingleTrials) -> str:
     """Return the links from the headline to the evidence of its anomalies, or "" if it has none.
 
     The first link opens a trial with the worst anomaly in the table. Another leads to the
     explanation of a single trial that was not linearizable.
     """
     worst = next(iter(count_anomalies(rows)), None)
-    if worst is None or "trials" not in sections:
+    if worst is None:
         return ""
     row = next(row for row in rows if worst in anomalies_of(row))
     pick = {name: str(row[name]) for name in PICKERS if name in row}
     wanted = html.escape(json.dumps({"pick": pick, "seed": row.get("seed")}))
-    links = [f"<a href='#trials' data-rows='{wanted}'>Show a trial that {worst.value}</a>"]
-    return (
-        f"<nav id=evidence-links>{''.join(links + link_violations(sections['single'])[:1])}</nav>"
-    )
+    link = f"<a href='#trials' data-rows='{wanted}'>Show a trial that {worst.value}</a>"
+    return f"<nav id=evidence-links>{link}{''.join(single.violation_links[:1])}</nav>"
 
 
 def _kicker(rows: Sequence[Row], manifest: Manifest) -> str:
@@ -316,7 +297,7 @@ def summarize_default_and_sizes(
     tidied = prepare_summary_rows(rows, manifest)
     nodes, length = default_size_and_duration(manifest, tidied)
     sizes = summarize_each_size(tidied, length, deadline_of(manifest), manifest)
-    return next(cut for cut in sizes if cut.nodes == nodes), sizes
+    return next(partition for partition in sizes if partition.nodes == nodes), sizes
 
 
 def prepare_summary_rows(rows: Iterable[Row], manifest: Manifest) -> list[Row]:

@@ -1,4 +1,4 @@
-"""Describe the workload of a trial or a sweep in one phrase.
+"""Describe the workload of a trial or a sweep in a few phrases.
 
 Captions state the workload because the results depend on it. For example, far fewer reads are stale
 if the same requests are spread over thousands of keys instead of five.
@@ -17,33 +17,35 @@ from capray.sweep.specification.workload_and_faults import OfferedLoad, offered_
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
+Phrases = tuple[str, ...]  # A caption joins them with commas.
 
-def describe_workload(load: OfferedLoad, key_noun: str = "key", total_of: int = 0) -> str:
-    """Return a phrase such as `8 requests/s per node, 90% reads, 1 key, 1 s timeout`.
 
-    The request rate is normally that of one node. If `total_of` is the number of nodes, the phrase
-    gives the rate of the whole cluster instead, provided that all nodes have the same rate.
+def describe_workload(load: OfferedLoad, key_noun: str = "key", total_of: int = 0) -> Phrases:
+    """Return phrases such as `8 requests/s per node`, `90% reads`, `1 key` and `1 s timeout`.
+
+    The request rate is normally that of one node. If `total_of` is the number of nodes, the first
+    phrase gives the rate of the whole cluster instead, provided that all nodes have the same rate.
     `total_of` has no effect on transactions or remote clients.
     """
     timeout = f"{format_duration(load.timeout_us)} timeout"
     if not any(load.rates):
-        return f"no background load, {timeout}"
+        return "no background load", timeout
     rate = " to ".join(
         f"{float(f'{each:.4g}'):g}" for each in sorted({min(load.rates), max(load.rates)})
     )
     sender = "client" if load.has_remote_clients else "node"
     scope = "in total" if load.is_total else f"per {sender}"
     if load.has_transactions:
-        return f"{rate} transactions/s {scope}, {timeout}"
+        return f"{rate} transactions/s {scope}", timeout
     reads = " to ".join(map(percent, sorted({min(load.read_shares), max(load.read_shares)})))
     keys = format_count(load.keys, key_noun)
     requests = f"{rate} requests/s {scope}"
     if total_of and len(load.rates) == 1 and not (load.has_remote_clients or load.is_total):
         requests = f"{float(f'{min(load.rates) * total_of:.3g}'):g} requests/s in total"
-    return f"{requests}, {reads} reads, {keys}, {timeout}"
+    return requests, f"{reads} reads", keys, timeout
 
 
-def describe_sweep_workloads(manifest: Manifest, in_total: bool = False) -> dict[Place, str]:
+def describe_sweep_workloads(manifest: Manifest, in_total: bool = False) -> dict[Place, Phrases]:
     """Return the workload of each point of a sweep. Other kinds of results have no entries.
 
     With `in_total`, the rate is that of the whole cluster if all its nodes have the same rate.
@@ -62,6 +64,6 @@ def describe_sweep_workloads(manifest: Manifest, in_total: bool = False) -> dict
     }
 
 
-def _describe_scheduled(scenario: Mapping[str, Any]) -> str:
+def _describe_scheduled(scenario: Mapping[str, Any]) -> Phrases:
     count = len(scenario.get("requests") or ())
-    return f", and {format_count(count, 'request')} at fixed times" if count else ""
+    return (f"and {format_count(count, 'request')} at fixed times",) if count else ()

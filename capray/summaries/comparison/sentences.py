@@ -305,8 +305,8 @@ def _summarize_both(point: ComparedPoint, names: tuple[str, str]) -> PartitionSu
         summary = summarize_partition(
             trials, trials[0]["nodes"], trials[0]["duration"], DEFAULT_DEADLINE_US
         )
-        configurations.append(summary.stores[0]._replace(name=name, label=name))
-    return summary._replace(stores=tuple(configurations), is_grouped=False)
+        configurations.append(summary.configurations[0]._replace(name=name, label=name))
+    return summary._replace(configurations=tuple(configurations), is_grouped=False)
 
 
 def describe_overview(clauses: Sequence[str]) -> str:

@@ -407,11 +407,10 @@ def describe_workload(rows: Sequence[Row]) -> str:
         workloads = list(totals)
     if len(workloads) > 2:
         return "The workload differs between the points."
-    if len(workloads) == 2:
-        return (
-            f"Depending on the point, the workload is either ({workloads[0]}) or ({workloads[1]})."
-        )
-    return f"The workload is {workloads[0]}." if workloads else ""
+    texts = list(map(", ".join, workloads))
+    if len(texts) == 2:
+        return f"Depending on the point, the workload is either ({texts[0]}) or ({texts[1]})."
+    return f"The workload is {texts[0]}." if texts else ""
 
 
 def _describe_seeds(counts: Sequence[int], has_medians: bool, has_bands: bool, opening: str) -> str:

@@ -4,11 +4,9 @@ from collections.abc import Iterable, Iterator
 from statistics import fmean
 
 from capray.common.theme import format_duration, percent
+from capray.summaries.captions.mean_text import format_mean_count
 from capray.summaries.captions.unsettled_trials import mark_growth
-from capray.summaries.headline.sentences import (
-    describe_cluster_and_workload,
-    format_mean_count,
-)
+from capray.summaries.headline.sentences import describe_cluster_and_workload
 from capray.summaries.headline.spread import (
     explain_growth_mark,
     explain_inconsistency_without_stale_reads,
@@ -19,36 +17,48 @@ from capray.summaries.points.summary_by_side import SEEN
 NOT_MEASURED, NOT_CHECKED = "not measured", "not checked"
 
 
-def format_stale_reads(store: DatabaseSummary) -> str:
+def format_stale_reads(configuration: DatabaseSummary) -> str:
     """Return the percentage of stale reads, or the consumer lag if the database is a log."""
-    if store.stale_shares:
-        return mark_growth(percent(fmean(store.stale_shares)), store.may_miss_stale_reads)
-    return f"{format_duration(store.consumer_lag_us)} lag" if store.consumer_lag_us else "n/a"
+    if configuration.stale_shares:
+        return mark_growth(
+            percent(fmean(configuration.stale_shares)), configuration.may_miss_stale_reads
+        )
+    return (
+        f"{format_duration(configuration.consumer_lag_us)} lag"
+        if configuration.consumer_lag_us
+        else "n/a"
+    )
 
 
-def format_lost_writes(store: DatabaseSummary) -> str:
+def format_lost_writes(configuration: DatabaseSummary) -> str:
     """Return the mean number of lost writes as text.
 
     If no write was lost but last-write-wins discarded some, return a text such as `12 overwritten`.
     """
-    if store.overwrites and not store.lost_writes:
-        return f"{format_overwritten_count(store)} overwritten"
-    if not store.lost_counts:
+    if configuration.overwrites and not configuration.lost_writes:
+        return f"{format_overwritten_count(configuration)} overwritten"
+    if not configuration.lost_counts:
         return NOT_MEASURED
-    return mark_growth(format_mean_count(fmean(store.lost_counts)), store.can_lose_more)
+    return mark_growth(
+        format_mean_count(fmean(configuration.lost_counts)), configuration.can_lose_more
+    )
 
 
-def format_loss_in_figure(store: DatabaseSummary, as_rpo: bool) -> str:
+def format_loss_in_figure(configuration: DatabaseSummary, as_rpo: bool) -> str:
     """Return a configuration's data loss as text, in seconds with `as_rpo` and else as a count.
 
     The seconds are the RPO, which unlike the count hardly depends on the request rate.
     """
-    if not as_rpo or not (store.lost_counts or store.overwrites):
-        return format_lost_writes(store)
-    if store.lost_writes:
-        seconds = format_mean_count(max(1, fmean(store.lost_times_us)) / 1e6)
-        return mark_growth(f"{seconds} s", store.can_lose_more)
-    return "overwritten" if store.overwrites else mark_growth("0 s", store.can_lose_more)
+    if not as_rpo or not (configuration.lost_counts or configuration.overwrites):
+        return format_lost_writes(configuration)
+    if configuration.lost_writes:
+        seconds = format_mean_count(max(1, fmean(configuration.lost_times_us)) / 1e6)
+        return mark_growth(f"{seconds} s", configuration.can_lose_more)
+    return (
+        "overwritten"
+        if configuration.overwrites
+        else mark_growth("0 s", configuration.can_lose_more)
+    )
 
 
 def has_rpo(configurations: Iterable[DatabaseSummary]) -> bool:
@@ -66,50 +76,56 @@ def format_overwritten_count(configuration: DatabaseSummary) -> str:
     return mark_growth(format_mean_count(fmean(counts)), configuration.can_discard_more)
 
 
-def format_verdict(store: DatabaseSummary) -> str:
+def format_verdict(configuration: DatabaseSummary) -> str:
     """Return the text of a configuration's "Linearizable" column.
 
     It is `yes` if every trial was linearizable, and `no` if any trial was not. Otherwise it is
     `unknown`, or `not checked` if no trial has a verdict.
     """
-    if store.linearizable < store.checked:
+    if configuration.linearizable < configuration.checked:
         return "no"
-    if store.checked == store.trials:
+    if configuration.checked == configuration.trials:
         return "yes"
-    return "unknown" if store.checked else NOT_CHECKED
+    return "unknown" if configuration.checked else NOT_CHECKED
 
 
-def list_results(store: DatabaseSummary, as_rpo: bool = False) -> str:
+def list_results(configuration: DatabaseSummary, as_rpo: bool = False) -> str:
     """Return one line with a configuration's lost writes, stale reads and linearizability.
 
     The figure's layout for phones shows this line instead of three columns.
     """
-    parts = []
-    lost = format_loss_in_figure(store, as_rpo)
-    if store.lost_writes or (store.can_lose_more and not store.overwrites):
-        noun = "write" if lost == "1" else "writes"
-        parts.append(f"RPO {lost}" if as_rpo else f"{lost} {noun} lost")
-    elif store.overwrites:
-        parts.append(lost.replace("overwritten", "writes overwritten"))
-    if lost == NOT_MEASURED:
-        parts.append(f"loss {NOT_MEASURED}")
-    if store.stale:
-        parts.append(f"{format_stale_reads(store)} stale reads")
-    elif store.consumer_lag_us and not store.stale_shares:
-        parts.append(format_stale_reads(store))
-    if store.linearizable < store.checked:
+    parts = [_describe_loss(configuration, as_rpo)]
+    if configuration.stale:
+        parts.append(f"{format_stale_reads(configuration)} stale reads")
+    elif configuration.consumer_lag_us and not configuration.stale_shares:
+        parts.append(format_stale_reads(configuration))
+    if configuration.linearizable < configuration.checked:
         parts.append("not linearizable")
-    elif store.checked == store.trials:
+    elif configuration.checked == configuration.trials:
         parts.append("linearizable")
     else:
-        parts.append(f"linearizability {format_verdict(store)}")
-    return ", ".join(parts)
+        parts.append(f"linearizability {format_verdict(configuration)}")
+    return ", ".join(filter(None, parts))
 
 
-def describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
+def _describe_loss(configuration: DatabaseSummary, as_rpo: bool) -> str:
+    """Return a phrase such as `3 writes lost` or `RPO 2 s`, or "" if nothing was lost."""
+    if configuration.overwrites and not configuration.lost_writes:
+        count = "" if as_rpo else f"{format_overwritten_count(configuration)} "
+        return f"{count}writes overwritten"
+    if not configuration.lost_counts:
+        return f"loss {NOT_MEASURED}"
+    if not (configuration.lost_writes or configuration.can_lose_more):
+        return ""
+    lost = format_loss_in_figure(configuration, as_rpo)
+    is_one = 1 <= configuration.lost_writes < 1.5 and not configuration.can_lose_more
+    return f"RPO {lost}" if as_rpo else f"{lost} {'write' if is_one else 'writes'} lost"
+
+
+def describe_figure(summary: PartitionSummary, has_real: bool) -> Iterator[str]:
     """Yield the sentences of the bar figure's caption: the trials' conditions and any caveats."""
-    configurations = cut.stores
-    yield describe_cluster_and_workload(cut)
+    configurations = summary.configurations
+    yield describe_cluster_and_workload(summary)
     if not has_rpo(configurations) or any(
         it.can_lose_more or it.may_miss_stale_reads for it in configurations
     ):
@@ -129,15 +145,15 @@ def describe_figure(cut: PartitionSummary, has_real: bool) -> Iterator[str]:
         yield "A trial that loses writes is still linearizable if no read exposes the loss."
     least = min(configuration.before.answered for configuration in configurations)
     stalest = max(configuration.before.wrong for configuration in configurations)
-    if cut.length and least < 0.99:
+    if summary.length and least < 0.99:
         yield f"Before the partition, availability was as low as {percent(least)}."
-    if cut.length and stalest >= SEEN:
+    if summary.length and stalest >= SEEN:
         yield f"Before the partition, up to {percent(stalest)} of reads were stale."
 
 
-def explain_terms(cut: PartitionSummary) -> Iterator[str]:
+def explain_terms(summary: PartitionSummary) -> Iterator[str]:
     """Yield the caption's sentences that explain terms such as RPO, and results that may surprise."""
-    configurations = cut.stores
+    configurations = summary.configurations
     if has_rpo(configurations) and any(it.lost_writes for it in configurations):
         yield "The RPO is the time that the lost writes span."
     logs = [it for it in configurations if it.consumer_lag_us and not it.stale_shares]

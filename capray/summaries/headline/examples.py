@@ -25,8 +25,10 @@ def describe_cap_examples(summary: PartitionSummary, describes_all: bool = False
 
     With `describes_all`, the other configurations get such a sentence too.
     """
-    by_class = [it for name in CAP_CLASSES for it in summary.stores if it.cap_class == name.upper()]
-    for example in filter(has_example_line, summary.stores if describes_all else by_class):
+    by_class = [
+        it for name in CAP_CLASSES for it in summary.configurations if it.cap_class == name.upper()
+    ]
+    for example in filter(has_example_line, summary.configurations if describes_all else by_class):
         name = _name_with_class(example, summary)
         yield f"{name} {_describe_service(example)}{_describe_cost(example)}."
 
@@ -49,7 +51,7 @@ def _name_with_class(example: DatabaseSummary, summary: PartitionSummary) -> str
     if example.cap_class in ("", example.name) or f"({example.cap_class})" in example.name:
         return example.name
     short_name = example.name.partition(", ")[0]
-    namesakes = [it for it in summary.stores if it.name.partition(", ")[0] == short_name]
+    namesakes = [it for it in summary.configurations if it.name.partition(", ")[0] == short_name]
     return f"{short_name if len(namesakes) == 1 else example.name} ({example.cap_class})"
 
 
@@ -89,7 +91,8 @@ def _describe_cost(example: DatabaseSummary) -> str:
     costs = []
     if example.lost_writes:
         count = mark_growth(format_mean_count(example.lost_writes), example.can_lose_more)
-        costs.append(f"{count} lost {'write' if count in ('1', '<1') else 'writes'}")
+        is_singular = example.lost_writes < 1.5 and not example.can_lose_more
+        costs.append(f"{count} lost {'write' if is_singular else 'writes'}")
     if example.stale:
         fraction = mark_growth(percent(example.stale), example.may_miss_stale_reads)
         costs.append(f"{fraction} stale reads")

@@ -16,7 +16,6 @@ from capray.common.theme import (
     with_article,
 )
 from capray.policies.profiles import registered_profile
-from capray.summaries.captions.mean_text import format_mean_count as format_mean_count  # noqa: PLC0414
 from capray.summaries.captions.sweep_faults import describe_partition
 from capray.summaries.headline.examples import describe_cap_examples
 from capray.summaries.headline.summary_by_database import (
@@ -30,51 +29,53 @@ MINUTE = ("60s", "1min")
 _DURATION = re.compile(r"([\d.]+)(us|ms|s|min|h)")
 
 
-def headline(cut: PartitionSummary) -> tuple[str, str]:
+def headline(summary: PartitionSummary) -> tuple[str, str]:
     """Return the first sentence of a sweep's summary, and the remaining opening lines as one text.
 
     The first sentence counts the sweep's anomalies. If a cluster failed before any fault, it
     reports that failure instead.
 
-    The remaining lines describe the results in `cut`, which cover one cluster size and one
+    The remaining lines describe the results in `summary`, which cover one cluster size and one
     partition duration. They also name the sweep's anomalies that these results do not show, and
     warn if longer trials might reveal lost writes in a configuration that shows none.
     """
-    bold, *others = list_opening_lines(cut)
+    bold, *others = list_opening_lines(summary)
     return bold, "\n".join(others)
 
 
-def list_opening_lines(cut: PartitionSummary, starts_with_examples: bool = False) -> list[str]:
+def list_opening_lines(summary: PartitionSummary, starts_with_examples: bool = False) -> list[str]:
     """Return the opening lines of a sweep's summary, which report its anomalies and main caveats.
 
     One line counts the anomalies, and others say what the configurations that are marked as CA, CP
     or AP did. By default the count comes before those lines, because a page uses it as its heading.
     The terminal passes `starts_with_examples` to get the opposite order.
     """
-    verdict = cut.verdict or f"These are the results with {describe_summarized_faults(cut)}."
-    examples = describe_examples_at_point(cut)
+    verdict = (
+        summary.verdict or f"These are the results with {describe_summarized_faults(summary)}."
+    )
+    examples = describe_examples_at_point(summary)
     lines = (
-        *cut.never_worked,
+        *summary.never_worked,
         *([*examples, verdict] if starts_with_examples else [verdict, *examples]),
-        _describe_too_few_requests(cut),
-        *cut.hidden.findings,
-        cut.unsettled,
+        _describe_too_few_requests(summary),
+        *summary.hidden.findings,
+        summary.unsettled,
     )
     return list(filter(None, lines))
 
 
-def describe_examples_at_point(cut: PartitionSummary, describes_all: bool = False) -> list[str]:
+def describe_examples_at_point(summary: PartitionSummary, describes_all: bool = False) -> list[str]:
     """Return indented lines on what each declared example of CA, CP or AP did, below a heading.
 
     The heading states the cluster size and the partition duration. With `describes_all`, every
     configuration gets a line. The list is empty if there is nothing to describe.
     """
-    lines = list(describe_cap_examples(cut, describes_all))
-    if cut.is_grouped and cut.shows_theorem:
+    lines = list(describe_cap_examples(summary, describes_all))
+    if summary.is_grouped and summary.shows_theorem:
         lines.append(THEOREM)
     if not lines:
         return []
-    point = f"On {format_count(cut.nodes, 'node')}, during {describe_partition_length(cut.length)}:"
+    point = f"On {format_count(summary.nodes, 'node')}, during {describe_partition_length(summary.length)}:"
     return [point, *(f"  {line}" for line in lines)]
 
 
@@ -86,35 +87,37 @@ def describe_partition_length(length: str) -> str:
     return f"network partitions ({duration})"
 
 
-def describe_summarized_faults(cut: PartitionSummary) -> str:
+def describe_summarized_faults(summary: PartitionSummary) -> str:
     """Return the faults as a phrase that follows "with": `2 of 5 nodes partitioned for 60 s`."""
-    if not cut.length:
-        return cut.broke or f"{format_count(cut.nodes, 'node')} and no faults"
-    splits = {configuration.split for configuration in cut.stores}
-    what = describe_partition((splits.pop() if len(splits) == 1 else ()) or (cut.nodes,), cut.nodes)
-    partition = f"{what} for {format_partition_duration(cut.length)}"
-    return f"{partition}, and {cut.broke}" if cut.broke else partition
+    if not summary.length:
+        return summary.broke or f"{format_count(summary.nodes, 'node')} and no faults"
+    splits = {configuration.split for configuration in summary.configurations}
+    what = describe_partition(
+        (splits.pop() if len(splits) == 1 else ()) or (summary.nodes,), summary.nodes
+    )
+    partition = f"{what} for {format_partition_duration(summary.length)}"
+    return f"{partition}, and {summary.broke}" if summary.broke else partition
 
 
-def describe_cluster_and_workload(cut: PartitionSummary, separator: str = " ") -> str:
+def describe_cluster_and_workload(summary: PartitionSummary, separator: str = " ") -> str:
     """Return the dot figure's caption, which states the cluster, the sides of the partition and the
     workload. `separator` precedes the sentence that states the workload.
     """
     # The workload of an imported history is not known.
-    has_workload = any(configuration.workload for configuration in cut.stores)
-    if cut.is_real:
+    has_workload = any(configuration.workload for configuration in summary.configurations)
+    if summary.is_real:
         kind = "real node"
     elif has_workload:
         kind = "simulated node"
     else:
         kind = "node"
-    cluster = format_count(cut.nodes, kind)
-    faults = [describe_partition_length(cut.length)] if cut.length else []
-    faults += [cut.broke] if cut.broke else []
+    cluster = format_count(summary.nodes, kind)
+    faults = [describe_partition_length(summary.length)] if summary.length else []
+    faults += [summary.broke] if summary.broke else []
     sentences = [f"{cluster}, with {' and '.join(faults) or 'no faults'}."]
-    sentences += [cut.conditions.partition] if cut.conditions.partition else []
-    sentences += _describe_further_leaders(cut.stores)
-    if workload := cut.workload or _describe_different_workloads(cut.stores):
+    sentences += [summary.conditions.partition] if summary.conditions.partition else []
+    sentences += _describe_further_leaders(summary.configurations)
+    if workload := summary.workload or _describe_different_workloads(summary.configurations):
         return f"{' '.join(sentences)}{separator}Workload: {workload}."
     if has_workload:
         sentences.append("The configurations have different workloads.")
@@ -143,33 +146,26 @@ def _describe_different_workloads(configurations: Sequence[DatabaseSummary]) -> 
     An example is `8 requests/s per node, 90% reads (50% reads for etcd)`. Return "" unless all
     workloads are known and there are exactly two different ones.
     """
-    workloads = [
-        text
-        for text, _ in Counter(
-            configuration.workload for configuration in configurations
-        ).most_common()
-    ]
+    workloads = [own for own, _ in Counter(it.workload for it in configurations).most_common()]
     if len(workloads) != 2 or not all(workloads):
         return ""
     usual, other = workloads
-    changes = [part for part in other.split(", ") if part not in usual.split(", ")]
-    names = join_names(
-        [configuration.name for configuration in configurations if configuration.workload == other]
-    )
-    return f"{usual} ({', '.join(changes) or other} for {names})"
+    changes = [phrase for phrase in other if phrase not in usual]
+    names = join_names([it.name for it in configurations if it.workload == other])
+    return f"{', '.join(usual)} ({', '.join(changes or other)} for {names})"
 
 
-def describe_other_sizes(cut: PartitionSummary) -> str:
+def describe_other_sizes(summary: PartitionSummary) -> str:
     """Return a sentence that names the sweep's other cluster sizes, or an empty string."""
-    if not cut.other_sizes:
+    if not summary.other_sizes:
         return ""
-    sizes = join_names([str(nodes) for nodes in cut.other_sizes])
+    sizes = join_names([str(nodes) for nodes in summary.other_sizes])
     return f"The sweep also has results for {sizes} nodes (--all prints every point)."
 
 
 def _describe_too_few_requests(summary: PartitionSummary) -> str:
     """Name the configurations whose availability rests on a handful of requests, or return ""."""
-    names = [bracket_qualifier(it.name) for it in summary.stores if it.has_few_requests]
+    names = [bracket_qualifier(it.name) for it in summary.configurations if it.has_few_requests]
     if not names:
         return ""
     subject = name_or_count_configurations(names)

@@ -42,25 +42,31 @@ def format_share_range(shares: Sequence[float], dash: str = "-") -> str:
     return format_range(shares, with_decimal, dash) if "<" in whole or ">" in whole else whole
 
 
-def describe_hidden_results(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+def describe_hidden_results(configurations: Sequence[DatabaseSummary]) -> Iterator[str]:
     """Yield sentences on the means that omit trials, and on why lost writes are unknown."""
-    for configuration in stores:
+    for configuration in configurations:
         for metric, note in configuration.missing:
             yield f"{configuration.name}, {metric}: {note}."
-    for reason in dict.fromkeys(it.why_loss_is_unknown for it in stores if it.why_loss_is_unknown):
-        names = _list_names([it for it in stores if it.why_loss_is_unknown == reason])
+    for reason in dict.fromkeys(
+        it.why_loss_is_unknown for it in configurations if it.why_loss_is_unknown
+    ):
+        names = _list_names([it for it in configurations if it.why_loss_is_unknown == reason])
         yield f"Lost writes are unknown for {names}, because {reason}."
 
 
-def explain_growth_mark(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+def explain_growth_mark(configurations: Sequence[DatabaseSummary]) -> Iterator[str]:
     """Yield the sentence that explains the `+` after a lower bound, if any number has that mark."""
-    if any(it.can_lose_more or it.can_discard_more or it.may_miss_stale_reads for it in stores):
+    if any(
+        it.can_lose_more or it.can_discard_more or it.may_miss_stale_reads for it in configurations
+    ):
         yield GROWTH_NOTE
 
 
-def explain_inconsistency_without_stale_reads(stores: Sequence[DatabaseSummary]) -> Iterator[str]:
+def explain_inconsistency_without_stale_reads(
+    configurations: Sequence[DatabaseSummary],
+) -> Iterator[str]:
     """Yield why configurations are listed as inconsistent although they show no stale read."""
-    unexplained = [it for it in stores if it.group == TWO and not it.stale]
+    unexplained = [it for it in configurations if it.group == TWO and not it.stale]
     if outside := [it for it in unexplained if it.has_any_stale_read]:
         yield f"{_list_names(outside)} served stale reads only before or after the partition."
     if others := [
@@ -72,5 +78,7 @@ def explain_inconsistency_without_stale_reads(stores: Sequence[DatabaseSummary])
         )
 
 
-def _list_names(stores: Sequence[DatabaseSummary]) -> str:
-    return name_or_count_configurations([bracket_qualifier(it.name) for it in stores], MOST_NAMED)
+def _list_names(configurations: Sequence[DatabaseSummary]) -> str:
+    return name_or_count_configurations(
+        [bracket_qualifier(it.name) for it in configurations], MOST_NAMED
+    )

@@ -120,7 +120,7 @@ class DatabaseSummary(NamedTuple):
     linearizable: int = 0  # The trials that were linearizable.
     consumer_lag_us: float = 0.0
     leader_in_minority: bool | None = None  # None if there is no leader or no partition.
-    workload: str = ""
+    workload: tuple[str, ...] = ()  # The phrases that describe it, such as `90% reads`.
     # The values of the single trials, as far as the metric applies and was measured.
     stale_shares: tuple[float, ...] = ()
     lost_counts: tuple[float, ...] = ()
@@ -199,20 +199,22 @@ class DatabaseSummary(NamedTuple):
 class PartitionSummary(NamedTuple):
     """The results of all configurations at one cluster size and one partition duration.
 
-    `stores` is in display order. `length` is empty if there was no partition. `forced` says whether
+    `configurations` is in display order. `length` is empty if there was no partition. `forced` says whether
     the partition outlasted the clients' timeout.
     """
 
     nodes: int
     length: str
     forced: bool
-    stores: tuple[DatabaseSummary, ...]
+    configurations: tuple[DatabaseSummary, ...]
     other_sizes: tuple[int, ...] = ()  # The other cluster sizes that the sweep has.
     is_real: bool = False  # Whether the trials ran on real servers, with `--engine real`.
     has_other_durations: bool = False  # Whether this size has partitions of further durations.
     unsettled: str = ""  # A warning about the trials of the whole sweep that ended unsettled.
     unsettled_note: str = ""  # The count for the details, if no first loss needs that warning.
-    hidden: HiddenTrials = HiddenTrials()  # The anomalous trials that `stores` does not show.
+    hidden: HiddenTrials = (
+        HiddenTrials()
+    )  # The anomalous trials that `configurations` does not show.
     never_worked: NeverWorked = NeverWorked()  # The clusters that failed before any fault.
     verdict: str = ""  # The sentence that counts the anomalies of the whole sweep.
     conditions: Conditions = Conditions("", "", "", (), {})  # Those of this point's trials.
@@ -225,21 +227,24 @@ class PartitionSummary(NamedTuple):
         Unless `is_grouped`, there is one pair, with an empty heading and all configurations.
         """
         if not self.is_grouped:
-            return [("", self.stores)]
-        members = {name: [it for it in self.stores if it.heading == name] for name in HEADINGS}
+            return [("", self.configurations)]
+        members = {
+            name: [it for it in self.configurations if it.heading == name] for name in HEADINGS
+        }
         return [(heading, own) for heading, own in members.items() if own]
 
     @property
     def workload(self) -> str:
         """The workload, or an empty string if it is unknown or differs between configurations."""
-        workloads = {configuration.workload for configuration in self.stores}
-        return workloads.pop() if len(workloads) == 1 else ""
+        workloads = {configuration.workload for configuration in self.configurations}
+        return ", ".join(workloads.pop()) if len(workloads) == 1 else ""
 
     @property
     def sides(self) -> tuple[int, ...]:
         """The node count of each side, or an empty tuple if the configurations' sides differ."""
         sizes = {
-            tuple(side.machines for side in configuration.sides) for configuration in self.stores
+            tuple(side.machines for side in configuration.sides)
+            for configuration in self.configurations
         }
         return sizes.pop() if len(sizes) == 1 else ()
 
@@ -250,7 +255,7 @@ class PartitionSummary(NamedTuple):
         An example is `2 of 5 nodes without power for 20 s`. If the configurations have different
         faults, the phrase only says that they differ.
         """
-        own = {configuration.broke for configuration in self.stores}
+        own = {configuration.broke for configuration in self.configurations}
         return own.pop() if len(own) == 1 else "different faults for each configuration"
 
     @property
@@ -262,9 +267,11 @@ class PartitionSummary(NamedTuple):
         stayed available had a read that violated linearizability. A workload without reads
         therefore cannot show the trade-off.
         """
-        both_choices = len({configuration.truth is False for configuration in self.stores}) == 2
+        both_choices = (
+            len({configuration.truth is False for configuration in self.configurations}) == 2
+        )
         tested = self.forced and both_choices and self.sides != (self.nodes,)
-        unrefuted = (it for it in self.stores if not (it.has_violation or it.stale))
+        unrefuted = (it for it in self.configurations if not (it.has_violation or it.stale))
         return tested and not any(it.answers_all or it.has_few_requests for it in unrefuted)
 
 
@@ -381,18 +388,23 @@ def _shown_in_table(
     return is_shown
 
 
-def worst_first(store: DatabaseSummary) -> tuple[int, float, float, str]:
+def worst_first(configuration: DatabaseSummary) -> tuple[int, float, float, str]:
     """Return a sort key that puts the configurations with the worst results first.
 
     The key first compares what the configurations gave up, in the order of `HEADINGS`. Ties go to
     the configuration with more lost writes or stale reads, and then to the more available one.
     """
-    anomalies = store.lost_writes or store.stale
-    if store.group not in GROUPS:  # The other kinds of anomaly are measured in trials.
-        anomalies = store.anomalies[store.worst] / store.trials
-    if store.heading == TOO_FEW:
-        return HEADINGS.index(TOO_FEW), 0, 0, store.label
-    return HEADINGS.index(store.group), -anomalies, -store.answered, store.label
+    anomalies = configuration.lost_writes or configuration.stale
+    if configuration.group not in GROUPS:  # The other kinds of anomaly are measured in trials.
+        anomalies = configuration.anomalies[configuration.worst] / configuration.trials
+    if configuration.heading == TOO_FEW:
+        return HEADINGS.index(TOO_FEW), 0, 0, configuration.label
+    return (
+        HEADINGS.index(configuration.group),
+        -anomalies,
+        -configuration.answered,
+        configuration.label,
+    )
 
 
 def summarize_each_size(
@@ -476,7 +488,7 @@ def _summarize_configuration(
         linearizable=verdicts.count("valid"),
         consumer_lag_us=first_mean(rows, "consumer_lag_us") or 0.0,
         leader_in_minority=_is_leader_in_minority(rows) if len(sides) > 1 else None,
-        workload=str(rows[0].get(WORKLOAD, "")),
+        workload=rows[0].get(WORKLOAD, ()),
         stale_shares=stale_shares,
         lost_counts=lost_counts,
         lost_times_us=lost_times_us,

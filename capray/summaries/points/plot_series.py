@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
 
 OF_RESULT = "of result"  # the column that names a row's result in a comparison
-WORKLOAD = "workload in words"  # The column that describes a point's workload for captions.
+WORKLOAD = "workload in words"  # The column with the phrases that describe a point's workload.
 TOTAL_WORKLOAD = "total workload in words"  # The same, with the rate of the whole cluster.
 ZONES = "zone count"  # The column with the number or the sizes of the zones, if a point has zones.
 LINE_NAME = "line name"  # The column with a display name that leaves out the swept values.

@@ -197,7 +197,7 @@ def _describe_examples(rows: Sequence[Row], manifest: Manifest) -> tuple[list[st
     summary = summarize_partition(own, *point, deadline_of(manifest), manifest)
     worst = {
         it.label: it.worst if it.anomalies else None
-        for it in summary.stores
+        for it in summary.configurations
         if has_example_line(it)
     }
     described = set(worst)

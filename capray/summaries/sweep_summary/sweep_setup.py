@@ -53,7 +53,7 @@ def describe_workloads(rows: Sequence[Row]) -> str:
         list(dict.fromkeys(row[column] for row in rows if row.get(column)))
         for column in (WORKLOAD, TOTAL_WORKLOAD)
     )
-    workloads = [text.split(", ") for text in min(per_node, in_total, key=len)]
+    workloads = min(per_node, in_total, key=len)
     if not workloads:
         return ""
     if len(set(map(len, workloads))) > 1:

@@ -16,6 +16,7 @@ import capray
 from capray.addons.builtin_studies.partition_sweep import GRIDS, build_partition_sweep
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.sweep_page import prepare_summary_rows
+from capray.summaries.curves.panels import build_curves
 from capray.summaries.headline.summary_by_database import HEADINGS
 from capray.summaries.points.declared_facts import is_nine_database_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
@@ -276,7 +277,8 @@ def test_a_report_opens_with_the_plot_and_the_table_and_has_no_verdicts_as_headi
     results = capray.Results(RESULTS / "ci-cap-tradeoff")
     rows = prepare_summary_rows(results.ordered(), results.manifest())
     rows = [row | {"name": f"<i>{row['label']}"} for row in rows]
-    page = build_sweep_overview(rows, results.manifest()).first("", True, "<figure>")
-    assert page.index("<figure>") < page.index("<table class=points>") < page.index("id=dots")
+    curves = build_curves(rows, results.manifest())
+    page = build_sweep_overview(rows, results.manifest()).first("", True, curves).html
+    assert page.index("id=curves") < page.index("<table class=points>") < page.index("id=dots")
     assert "<i>" not in page
     assert not [heading for heading in HEADINGS if heading in page]

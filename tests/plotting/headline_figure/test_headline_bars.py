@@ -128,7 +128,7 @@ def test_a_cell_is_zero_only_if_zero_was_measured(
     trials: list[dict[str, Any]], cells: tuple[str, str, str]
 ) -> None:
     summary = summarize(*trials)
-    [configuration] = summary.stores
+    [configuration] = summary.configurations
     assert (
         format_stale_reads(configuration),
         format_lost_writes(configuration),

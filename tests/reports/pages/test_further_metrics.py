@@ -9,7 +9,7 @@ import pytest
 from support.embedded_data import extract_embedded_data
 
 from capray.reports.export.for_print import build_print_figures
-from capray.reports.pages.html import page_text
+from capray.reports.pages.html import HtmlPage, Section
 from capray.reports.pages.report_sections import further_metrics
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.summaries.curves.panels import build_curves
@@ -45,14 +45,14 @@ def trials(
     ]
 
 
-def section_of(rows: list[dict[str, Any]], manifest: Any = MANIFEST) -> str:
+def section_of(rows: list[dict[str, Any]], manifest: Any = MANIFEST) -> Section:
     rows = normalize_rows(rows)
     return further_metrics.further_metrics_section(rows, manifest, build_curves(rows, manifest))
 
 
-def figures_of(section: str) -> dict[str, str]:
-    titles = map(unescape, re.findall("<option>(.*?)</option>", section))
-    figures = extract_embedded_data(page_text("", "", (), [section]))["metrics"]
+def figures_of(section: Section) -> dict[str, str]:
+    titles = map(unescape, re.findall("<option>(.*?)</option>", section.html))
+    figures = extract_embedded_data(HtmlPage("", [section]).render())["metrics"]
     return dict(zip(titles, figures, strict=True))
 
 
@@ -61,7 +61,7 @@ def test_the_menu_offers_the_metrics_that_the_main_curves_lack() -> None:
     figures = figures_of(section)
     assert list(figures) == ["RPO", "<my> retries", "Failover time for writes"]
     assert "a: 7.5 [" in figures["<my> retries"]
-    assert "<my>" not in section + figures["<my> retries"]
+    assert "<my>" not in section.html + figures["<my> retries"]
 
 
 def test_a_custom_metric_may_be_true_or_false_but_a_text_gets_no_figure() -> None:
@@ -74,7 +74,7 @@ def test_a_single_point_compares_its_configurations_in_every_metric() -> None:
     figures = figures_of(section_of(trials("ab", (10,))))
     assert list(figures)[:2] == ["Availability", "Lost writes"]
     assert "Configuration, 10 s partition" in figures["Failover time for writes"]
-    assert section_of(trials("a", (10,))) == ""
+    assert not section_of(trials("a", (10,)))
 
 
 @pytest.mark.parametrize("is_bound", [False, True])
@@ -85,11 +85,11 @@ def test_a_bound_has_an_arrow_in_the_report_and_in_the_export(is_bound: bool) ->
 
 
 def test_metrics_that_do_not_fit_into_the_page_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "no room" not in section_of(trials())
+    assert "no room" not in section_of(trials()).html
     monkeypatch.setattr(further_metrics, "FIGURE_BYTES", 1)
     section = section_of(trials())
     assert list(figures_of(section)) == ["RPO"]
-    assert "no room for the curves of &lt;my&gt;_retries and failover_write_us." in section
+    assert "no room for the curves of &lt;my&gt;_retries and failover_write_us." in section.html
 
 
 def test_the_export_has_a_panel_for_each_metric_along_each_varied_axis() -> None:

@@ -163,7 +163,7 @@ def test_a_command_that_needs_a_private_path_is_not_shown(tmp_path):
 
 
 def embedded(section):
-    return json.loads(re.search("id='rows'>(.*?)</script>", section)[1])["columns"]
+    return json.loads(section.data["rows"])["columns"]
 
 
 def test_a_trial_that_cannot_be_rebuilt_has_no_command():

@@ -57,8 +57,8 @@ def test_the_curves_fold_their_details_and_lose_no_sentence(name, shown, folded)
 
 def test_the_bar_figure_explains_its_terms_unless_the_report_does():
     overview = build_sweep_overview(*load("ci-partition-sweep"))
-    section = overview.first("", heads=True)
-    elsewhere = draw_headline_bars(overview.cuts[overview.shown], colours=PAGE, clicks=False)
+    section = overview.first("", heads=True).html
+    elsewhere = draw_headline_bars(overview.partitions[overview.shown], colours=PAGE, clicks=False)
     definition = "The RPO is the time"
     assert definition in text_in("details", section)
     assert definition not in text_in("text", section)

@@ -115,7 +115,7 @@ def test_the_strips_of_a_trial_say_if_it_could_still_lose_writes(seed, can_lose_
     # Figures are cached by the record's digest, so each case needs its own seed.
     record = capray.simulate(capray.Scenario(policy="etcd", nodes=3, duration_us=S), seed)
     unsettled = Unsettled(node=0, what="was still a primary", can_lose_writes=can_lose_writes)
-    section = trial_section([("etcd", replace(record, unsettled=(unsettled,)))], light=True)
+    section = trial_section([("etcd", replace(record, unsettled=(unsettled,)))], light=True).html
     assert ("Further writes could still be lost" in section) == can_lose_writes
 
 

@@ -200,9 +200,9 @@ def test_noise_is_seldom_called_a_change() -> None:
 def test_the_report_begins_with_the_same_table_and_escapes_its_names() -> None:
     rows = converging("<a>", [20, 21, 22]) + converging("<i>", [60, 62, 64])
     overview = build_sweep_overview(prepare_summary_rows(rows, {}), {})
-    page = overview.first("", True, "<figure>")
+    page = overview.first("", True).html
     assert overview.sentence == CONFIRMED
-    assert page.index("Time to converge") < page.index("<figure>")
+    assert page.index("Time to converge") < page.index("id=dots")
     assert "<i>" not in page
 
 

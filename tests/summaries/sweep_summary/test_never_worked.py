@@ -111,7 +111,7 @@ def test_every_summary_of_a_sweep_begins_with_the_failure(tmp_path) -> None:
     assert text.startswith(opening)
     assert "`reply`" in text.splitlines()[1]
     assert text.splitlines()[2].startswith("2 of 4 trials could not be fully checked")
-    assert summarize_default_and_sizes(rows, manifest)[0].stores[0].heading == NO_RESULT
+    assert summarize_default_and_sizes(rows, manifest)[0].configurations[0].heading == NO_RESULT
     assert build_curves(normalize_rows(rows), manifest).caption.startswith(opening)
     assert opening in results._repr_html_()
 

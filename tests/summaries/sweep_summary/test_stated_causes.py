@@ -44,7 +44,7 @@ def test_a_partition_that_requests_outlasted_is_called_short(tmp_path):
 def test_a_configuration_that_gave_up_nothing_gets_no_cause():
     summary = cut_of(MAGIC | {"policy": "abd"})
     assert headline(summary)[1] == ""
-    assert summary.stores[0].why == ""
+    assert summary.configurations[0].why == ""
 
 
 @pytest.mark.extended

@@ -94,7 +94,7 @@ def test_a_large_report_and_the_summary_load_every_column_that_they_read(tmp_pat
 def test_the_summary_counts_no_verdict_of_trials_that_have_only_final_reads():
     results = Results(STORED.path.with_name("planned-restarts"))
     summary, _ = sweep_page.summarize_default_and_sizes(results.ordered(), results.manifest())
-    [switchover] = [store for store in summary.stores if store.label == "Redis: Switchover"]
+    [switchover] = [store for store in summary.configurations if store.label == "Redis: Switchover"]
     assert (switchover.checked, switchover.trials) == (0, 16)
 
 

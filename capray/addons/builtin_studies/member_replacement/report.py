@@ -150,7 +150,7 @@ def figure(
 
     The caption says that the new server starts `starts_s` seconds after it is added.
     """
-    stores = list(dict.fromkeys(answer["store"] for answer in answers))
+    names = list(dict.fromkeys(answer["store"] for answer in answers))
     columns = [(case, order) for case in cases for order in ORDERS]
     # Leave a gap between cases.
     places = [column + 0.25 * (column // 2) for column in range(len(columns))]
@@ -158,7 +158,7 @@ def figure(
     boxes = [
         ColouredCell(
             places[columns.index((case_of(answer), answer["order"]))],
-            stores.index(answer["store"]),
+            names.index(answer["store"]),
             OUTCOMES[answer.simulated].colour,
             "<br>".join(wrap(format_case_cell(answer), 10 if narrow else 14)),
         )
@@ -177,8 +177,8 @@ def figure(
         boxes,
         {outcome.colour: outcome.text for outcome in OUTCOMES.values()},
         dict(zip(places, heads)),
-        [name.replace(", ", "<br>") for name in stores],
-        150 + below + 40 * len(stores),
+        [name.replace(", ", "<br>") for name in names],
+        150 + below + 40 * len(names),
         size=10 if narrow else 12,
     )
     return drawn.update_layout(margin={"t": 150, "l": 74 if narrow else 130, "r": 10, "b": below})
@@ -212,9 +212,14 @@ class StoreConfig(NamedTuple):
     base: Mapping[str, Any] = {}
     note: str = ""
 
+    @property
+    def checks_quorum(self) -> bool:
+        """Whether this is etcd with its check that refuses an addition while a member is down."""
+        return self.policy == "etcd" and self.settings.get("strict_reconfig_check", True)
+
 
 def answer_of(
-    store: StoreConfig, case: ReplacementCase, order: str, label: str, rows: Sequence[Row]
+    configuration: StoreConfig, case: ReplacementCase, order: str, label: str, rows: Sequence[Row]
 ) -> Answer:
     """Return the worst outcome among the trials of one configuration, case and order."""
     outcomes = [outcome_of(row) for row in rows]
@@ -222,7 +227,7 @@ def answer_of(
     refused = next((row["beside_refused"] for row in rows if row["beside_refused"]), "")
     spares = [row["failures_tolerated"] for row in rows if row["failures_tolerated"] is not None]
     about = {
-        "store": store.name,
+        "store": configuration.name,
         "servers": case.nodes,
         "dead": case.dead,
         "order": order,
@@ -230,7 +235,7 @@ def answer_of(
         "pause_ended": all(row.get("beside_pause_ended", True) for row in rows),
         "failures_tolerated": min(spares, default=None),
         "refused": refused,
-        "rule": rule_of(store, case, order),
+        "rule": rule_of(configuration, case, order),
         "trials": len(rows),
         "alike": outcomes.count(outcome),
     }
@@ -240,15 +245,16 @@ def answer_of(
     )
 
 
-def rule_of(store: StoreConfig, case: ReplacementCase, order: str) -> str:
+def rule_of(configuration: StoreConfig, case: ReplacementCase, order: str) -> str:
     """Return the text of the real database's rule that decides the outcome of this case and order."""
     nodes, dead = case
     size = nodes + 1 if order == ADD else nodes - 1
-    text = store.added if order == ADD else store.removed or store.added
+    text = configuration.added if order == ADD else configuration.removed or configuration.added
     numbers = {"size": size, "needed": majority(size), "etcds": nodes, "quorum": majority(nodes)}
-    text += store.both_dead if dead > 1 else ""
-    both = store.name == "etcd" and order == REMOVE and dead > 1
-    return text.format(run=nodes - dead, **numbers) + (_BOTH_DEAD if both else "")
+    text += configuration.both_dead if dead > 1 else ""
+    if configuration.checks_quorum and order == REMOVE and dead > 1:
+        text += _BOTH_DEAD
+    return text.format(run=nodes - dead, **numbers)
 
 
 @dataclass(frozen=True)
@@ -266,9 +272,9 @@ class Report:
         place_of = itemgetter("store", "case", "order")
         labels = {place_of(variant.about): variant.label for variant in sweep.variants}
         return [
-            answer_of(store, case, order, label, by_label[label])
-            for store, case, order in product(self.stores, self.cases, ORDERS)
-            if (label := labels.get((store.name, case.description, order), "")) in by_label
+            answer_of(configuration, case, order, label, by_label[label])
+            for configuration, case, order in product(self.stores, self.cases, ORDERS)
+            if (label := labels.get((configuration.name, case.description, order), "")) in by_label
         ]
 
     def page(self, sweep: Sweep, rows: Sequence[Row], answers: Sequence[Answer]) -> Page:

@@ -21,16 +21,30 @@ from capray.record.record import Operation, Record
 # The kinds of outcome, which are also CSS classes of the player.
 OK, WRONG, REFUSED, SILENT = "ok", "stale", "refused", "silent"
 LONG_US = 500_000  # A shorter wait for a row lock is not mentioned.
-DONE = {"pay": ("paid", "not enough"), "leave": ("left", "stays"), "count": ("counted", "")}
-OUTCOME_OF_SQLSTATE = {  # SQLSTATE -> (outcome, explanation)
-    "40001": ("try again", "another has changed what it went by"),
-    "40P01": ("try again", "two waited for each other's rows"),
-    "55P03": ("try again", "its row stayed locked"),
-    "57014": ("cancelled", "its row stayed locked"),
-    "25P03": ("not done", "the server has ended the silent session"),
-    "23505": ("already paid", "the payment's own key was there"),
-    "25006": ("refused", "a standby takes no writes"),
-    "0A000": ("refused", "a standby cannot be serializable"),
+# What a committed transaction is called if it wrote, and if it found that it must not.
+IF_WRITTEN = {"pay": "paid", "leave": "left", "count": "counted"}
+IF_UNWRITTEN = {"pay": "not enough", "leave": "stays", "count": ""}
+
+
+class TransactionOutcome(NamedTuple):
+    """The outcome of a transaction attempt: a short text (`summary`), the kind that selects its style,
+    and an optional explanation (`more`).
+    """
+
+    summary: str
+    kind: str
+    more: str = ""
+
+
+OUTCOME_OF_SQLSTATE = {
+    "40001": TransactionOutcome("try again", REFUSED, "another has changed what it went by"),
+    "40P01": TransactionOutcome("try again", REFUSED, "two waited for each other's rows"),
+    "55P03": TransactionOutcome("try again", REFUSED, "its row stayed locked"),
+    "57014": TransactionOutcome("cancelled", REFUSED, "its row stayed locked"),
+    "25P03": TransactionOutcome("not done", REFUSED, "the server has ended the silent session"),
+    "23505": TransactionOutcome("already paid", OK, "the payment's own key was there"),
+    "25006": TransactionOutcome("refused", REFUSED, "a standby takes no writes"),
+    "0A000": TransactionOutcome("refused", REFUSED, "a standby cannot be serializable"),
 }
 HARMED = {  # anomaly -> (suffix of the outcome, explanation)
     bank_anomalies.LOST: (", but lost", "the server that leads in the end lacks it"),
@@ -43,16 +57,6 @@ HARMED = {  # anomaly -> (suffix of the outcome, explanation)
     bank_anomalies.FORK: ("", "another reader saw the opposite"),
     bank_anomalies.STALE: ("", "out of date"),
 }
-
-
-class TransactionOutcome(NamedTuple):
-    """The outcome of a transaction attempt: a short text (`summary`), the kind that selects its style,
-    and an optional explanation (`more`).
-    """
-
-    summary: str
-    kind: str
-    more: str = ""
 
 
 def outcomes_by_attempt(record: Record) -> dict[int, TransactionOutcome]:
@@ -79,22 +83,19 @@ def _client_outcome(attempt: Operation, kept: set[int]) -> TransactionOutcome:
         return TransactionOutcome(
             ", ".join(f"{row} {value}" for _, row, value, _ in attempt.result), OK
         )
-    if attempt.type == "ok" and waited and (attempt.complete or 0) > (attempt.deadline or 0):
-        return TransactionOutcome(f"{DONE[do][not has_written(attempt)]}, late", SILENT, waited)
     if attempt.type == "ok":
-        return TransactionOutcome(DONE[do][not has_written(attempt)], OK, error or waited)
+        done = (IF_WRITTEN if has_written(attempt) else IF_UNWRITTEN)[do]
+        if waited_us > LONG_US and (attempt.complete or 0) > (attempt.deadline or 0):
+            return TransactionOutcome(f"{done}, late", SILENT, waited)
+        return TransactionOutcome(done, OK, error or waited)
     if attempt.type == "info":
         return TransactionOutcome(
             "no answer", SILENT, "it was done" if attempt.value["id"] in kept else "not done"
         )
-    state = _sql_state(error.partition(" ")[0])
-    if known := OUTCOME_OF_SQLSTATE.get(state):
-        return TransactionOutcome(known[0], OK if state == "23505" else REFUSED, known[1])
-    return (
-        TransactionOutcome("no answer", SILENT, waited)
-        if error == "timeout"
-        else TransactionOutcome("not done", REFUSED)
-    )
+    if error == "timeout":
+        return TransactionOutcome("no answer", SILENT, waited)
+    code, _, _ = error.partition(" ")  # A server's error begins with its code.
+    return OUTCOME_OF_SQLSTATE.get(_sql_state(code), TransactionOutcome("not done", REFUSED))
 
 
 def combine_attempt_outcomes(tries: Sequence[TransactionOutcome]) -> TransactionOutcome:

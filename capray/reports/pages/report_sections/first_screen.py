@@ -16,13 +16,20 @@ from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.plotting.drawing.canvas import PAGE
 from capray.plotting.headline_figure.bars import draw_headline_bars
-from capray.reports.pages.html import collapsible_section, embed_json, folded_notes
+from capray.reports.pages.curves_html import curves_in_report
+from capray.reports.pages.html import (
+    Section,
+    collapsible_section,
+    folded_notes,
+    join_sections,
+)
 from capray.reports.pages.report_sections.over_time_section import time_section
 from capray.reports.pages.report_sections.point_table_html import (
     render_opening,
     render_point_table,
 )
 from capray.reports.pages.report_sections.summary_table import render_summary_table
+from capray.summaries.curves.panels import Curves
 from capray.summaries.headline.cells import explain_terms
 from capray.summaries.headline.sentences import format_partition_duration, headline
 from capray.summaries.headline.spread import describe_hidden_results
@@ -38,8 +45,7 @@ from capray.summaries.sweep_summary.summary import SweepSummary, summarize_sweep
 from capray.sweep.notes.notebook_notes import render_replays
 from capray.sweep.storage.manifest import Manifest
 
-MOST_CUTS = 60  # Beyond this many choices of size and duration, the menu omits some durations.
-FIRST = "\n<section id=answer>{heading}{body}{links}{data}</section>"
+MOST_CHOICES = 60  # Beyond this many choices of size and duration, the menu omits some durations.
 GROUPED_LEAD = "<p class=lead id=proof>{proof}</p>\n<div id=replays>{replays}</div>"
 BARS = """
 <div class="figure desk"><div id=dots>{dots}</div></div><div class=phone id=dots-narrow>{dots-narrow}</div>
@@ -56,64 +62,68 @@ MENUS = """<p class=menus><label{uncut}>Partition of <select id=length>{lengths}
 class SweepOverview(NamedTuple):
     """The top of a sweep's report for every choice of cluster size and partition duration.
 
-    `cuts` holds the summary of each choice, and `pieces` holds its HTML by element id. `shown` is
-    the choice that the page opens with. `summary` covers all points, and `over_time` is the HTML of
-    the figure over time.
+    `partitions` holds the summary of each choice, and `pieces` holds its HTML by element id. `shown` is
+    the choice that the page opens with. `summary` covers all points, and `over_time` is the
+    figure over time.
     """
 
-    cuts: Mapping[tuple[int, str], PartitionSummary]
+    partitions: Mapping[tuple[int, str], PartitionSummary]
     pieces: Mapping[tuple[int, str], Mapping[str, str]]
     shown: tuple[int, str]
     summary: SweepSummary | None = None
-    over_time: str = ""
+    over_time: Section = Section()
     has_bars: bool = True
 
     @property
     def verdict(self) -> str:
         """The sentence that counts the anomalies of all trials, or that names a failed cluster."""
-        return headline(self.cuts[self.shown])[0]
+        return headline(self.partitions[self.shown])[0]
 
     @property
     def sentence(self) -> str:
         """The opening sentence, which covers all trials."""
         return self.summary.heading if self.summary else self.verdict
 
-    def first(self, links: str, heads: bool, curves: str = "", evidence: str = "") -> str:
-        """Return the HTML of the report's first section.
+    def first(
+        self, links: str, heads: bool, figure: Curves | None = None, evidence: str = ""
+    ) -> Section:
+        """Return the report's first section, with the curves `figure` if its trials vary an axis.
 
         Pass `heads` if the page's heading already shows the opening sentence, which the section
-        then omits. `curves` is the HTML of the curves figure, the HTML in `evidence` follows the
-        opening sentence, and that in `links` ends the section.
+        then omits. The HTML in `evidence` follows that sentence, and `links` ends the section.
         """
+        curves, caption = "", ""
+        if figure and figure.varies:
+            curves, caption = curves_in_report(figure), figure.caption
         place = self.pieces[self.shown]
         bars = self._menus() + BARS.format_map(place) if self.has_bars else ""
-        table = render_point_table(self.summary, curves) if self.summary else ""
-        if self.summary is None or self.cuts[self.shown].is_grouped:
+        table = render_point_table(self.summary, caption) if self.summary else ""
+        if self.summary is None or self.partitions[self.shown].is_grouped:
             body = GROUPED_LEAD.format_map(place) + bars + (curves and CURVES_HEADING + curves)
             body += table and f"<details><summary>Table of the points</summary>{table}</details>"
         else:
             body = render_opening(self.summary)
             body += curves + table + (bars and BARS_HEADING + bars) if curves else bars + table
-        return FIRST.format(
-            heading="" if heads else f"<h2 id=sweep-heading>{escape(self.sentence)}</h2>",
-            body=evidence + body + self.over_time,
-            links=links,
-            data=self._data(),
-        )
+        heading = "" if heads else f"<h2 id=sweep-heading>{escape(self.sentence)}</h2>"
+        opening = f"\n<section id=answer>{heading}{evidence}{body}"
+        return join_sections(opening, self.over_time, links, "</section>").with_data(self._data())
 
-    def numbers(self) -> str:
+    def numbers(self) -> Section:
         """Return the folded section with the summary table for the default size and duration."""
         body = NUMBERS.format(numbers=self.pieces[self.shown]["numbers-at"])
         menus = "" if self.has_bars else self._menus()
         return collapsible_section("numbers", "Summary table", menus + body)
 
     def _menus(self) -> str:
-        if len(self.cuts) < 2:
+        if len(self.partitions) < 2:
             return ""
         nodes, length = self.shown
-        sizes = dict.fromkeys(size for size, _ in self.cuts)
-        own = [duration for size, duration in self.cuts if size == nodes]
-        every = [own, *([duration for at, duration in self.cuts if at == size] for size in sizes)]
+        sizes = dict.fromkeys(size for size, _ in self.partitions)
+        own = [duration for size, duration in self.partitions if size == nodes]
+        every = [
+            own,
+            *([duration for at, duration in self.partitions if at == size] for size in sizes),
+        ]
         return MENUS.format(
             lengths="".join(
                 _option(
@@ -125,22 +135,19 @@ class SweepOverview(NamedTuple):
                 for duration in merge_durations(every)
             ),
             sizes="".join(_option(str(size), f"{size} nodes", size == nodes) for size in sizes),
-            uncut="" if any(summary.length for summary in self.cuts.values()) else " hidden",
+            uncut="" if any(summary.length for summary in self.partitions.values()) else " hidden",
             hidden=" hidden" if len(sizes) < 2 else "",
         )
 
-    def _data(self) -> str:
-        """Embed the HTML of every menu choice as JSON, so that the page's script can swap it in.
-
-        Return "" if there is only one choice.
-        """
-        if len(self.cuts) < 2:
-            return ""
+    def _data(self) -> dict[str, Any]:
+        """Return the HTML of every menu choice for the page's script, if there are several."""
+        if len(self.partitions) < 2:
+            return {}
         by_size: dict[int, dict[str, Any]] = {}
         for (nodes, length), pieces in self.pieces.items():
             at = by_size.setdefault(nodes, {"lengths": {}})
             at["lengths"][length] = {"said": format_partition_duration(length), "pieces": pieces}
-        return embed_json("cuts", by_size)
+        return {"points": by_size}
 
 
 def merge_durations(lists: Sequence[Sequence[str]]) -> list[str]:
@@ -164,17 +171,17 @@ def build_sweep_overview(
 ) -> SweepOverview:
     """Return the top of the report, with a summary for each cluster size and partition duration.
 
-    `rows` must be normalized. If the sweep has more than `MOST_CUTS` combinations of size and
+    `rows` must be normalized. If the sweep has more than `MOST_CHOICES` combinations of size and
     duration, some durations are skipped.
     """
     shown = default_size_and_duration(manifest, rows)
     sizes, deadline_us = durations_by_size(rows), deadline_of(manifest)
     if shown[1] not in sizes[shown[0]]:  # The worst outcome occurred without a partition.
         sizes[shown[0]].insert(0, shown[1])
-    cuts: dict[tuple[int, str], PartitionSummary] = {}
+    partitions: dict[tuple[int, str], PartitionSummary] = {}
     pieces: dict[tuple[int, str], dict[str, str]] = {}
     for nodes, lengths in sizes.items():
-        step = -(-len(lengths) * len(sizes) // MOST_CUTS)
+        step = -(-len(lengths) * len(sizes) // MOST_CHOICES)
         kept = [
             duration
             for i, duration in enumerate(lengths)
@@ -183,25 +190,25 @@ def build_sweep_overview(
         summaries = [
             summarize_partition(rows, nodes, duration, deadline_us, manifest) for duration in kept
         ]
-        for length, cut in zip(kept, summaries):
-            cuts[nodes, length] = cut
+        for length, partition in zip(kept, summaries):
+            partitions[nodes, length] = partition
     summary = summarize_sweep(rows, manifest)
     over_time = time_section(rows)
-    has_bars = cuts[shown].is_grouped or not (has_curves and over_time)
-    for (nodes, length), cut in cuts.items():
+    has_bars = partitions[shown].is_grouped or not (has_curves and over_time)
+    for (nodes, length), partition in partitions.items():
         point_rows = rows_of_point(rows, nodes, length)
         pieces[nodes, length] = {
-            **(_pieces_of(cut) if has_bars else {}),
+            **(_pieces_of(partition) if has_bars else {}),
             "heading": escape(summary.heading),
-            "numbers-at": render_summary_table(point_rows, cut),
+            "numbers-at": render_summary_table(point_rows, partition),
         }
-    return SweepOverview(cuts, pieces, shown, summary, over_time, has_bars)
+    return SweepOverview(partitions, pieces, shown, summary, over_time, has_bars)
 
 
 def _pieces_of(summary: PartitionSummary) -> dict[str, str]:
     """Return the HTML of the bar figure and the lines around it, keyed by element id."""
     _, proof = headline(summary)
-    notes = [*describe_hidden_results(summary.stores), summary.hidden.counts, DOTS_HINT]
+    notes = [*describe_hidden_results(summary.configurations), summary.hidden.counts, DOTS_HINT]
     return {
         "proof": "".join(f"<span>{escape(line)}</span>" for line in proof.splitlines()),
         "replays": render_replays(summary.hidden.replays),

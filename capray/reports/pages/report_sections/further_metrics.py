@@ -10,7 +10,7 @@ from html import escape
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.reports.pages.curves_html import curves_in_report
-from capray.reports.pages.html import collapsible_section, embed_json
+from capray.reports.pages.html import Section, collapsible_section
 from capray.reports.pages.report_sections.labels_and_captions import (
     OUTAGES,
     is_measured,
@@ -22,21 +22,21 @@ from capray.sweep.storage.manifest import Manifest
 FIGURE_BYTES = 10_000_000  # The limit for all figures before compression, which saves about 90%.
 BODY = """
 <p class=menus><label>Metric <select id=metric>{options}</select></label></p>
-<div id=chosen-metric></div>{note}{data}"""
+<div id=chosen-metric></div>{note}"""
 NO_ROOM = """<p class=hint>The page has no room for the curves of {columns}. To plot such a metric, run
 <code>capray report DIR --measure NAME</code>.</p>"""
 
 
 def further_metrics_section(
     rows: Sequence[Row], manifest: Manifest, main: Curves, x: str = "", by: str = ""
-) -> str:
+) -> Section:
     """Return the folded section that plots the metrics that the report's `main` curves lack.
 
-    It offers the metrics of the summary table, including custom metrics, and the outages. Return ""
+    It offers the metrics of the summary table, including custom metrics, and the outages. It is empty
     if the sweep has only one point of one configuration, because there is then nothing to compare.
     """
     if not main.varies and len(main.printed_lines) < 2:
-        return ""
+        return Section()
     panels = main.panels[0] if main.varies else ()
     plotted = {side.metric.column for panel in panels for side in panel.drawn}
     candidates = [it.column for it in select_measure_columns(rows)]
@@ -54,10 +54,11 @@ def further_metrics_section(
             options.append(f"<option>{escape(metric.title)}</option>")
             figures.append(curves_in_report(curves, "metric-curves"))
     if not figures:
-        return ""
+        return Section()
     body = BODY.format(
         options="".join(options),
         note=NO_ROOM.format(columns=escape(join_names(omitted))) if omitted else "",
-        data=embed_json("metrics", figures),
     )
-    return collapsible_section("further", "Further metrics", body)
+    return collapsible_section(
+        "further", "Further metrics", Section(body).with_data({"metrics": figures})
+    )

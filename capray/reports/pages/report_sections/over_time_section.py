@@ -1,6 +1,7 @@
 """Put the figure of availability and stale reads over time into a page, with a menu of sizes."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
@@ -9,7 +10,7 @@ from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.plotting.over_time.time_plotly import plot_time_curves
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.reports.pages.curves_html import DESKTOP, OWN_PAGE, plot_or_drawing, with_caption
-from capray.reports.pages.html import EMBEDDED, embed_json, folded_notes
+from capray.reports.pages.html import Section, folded_notes, join_sections
 from capray.reports.pages.plotted_values import fold_time_values
 from capray.summaries.over_time.time_caption import describe_time_curves
 from capray.summaries.over_time.time_curves import TIME_TITLE, TimeCurves, build_stored_time_curves
@@ -17,11 +18,11 @@ from capray.summaries.over_time.time_curves import TIME_TITLE, TimeCurves, build
 ANCHOR = "time-curves"
 
 
-def time_plot_as_html(curves: TimeCurves, caption: str) -> str:
+def time_plot_as_html(curves: TimeCurves, caption: str) -> Section:
     """Return the Plotly figure with its caption, for a page of its own."""
     plot = plot_time_curves(curves)
     forms = plot_or_drawing(f"time-{curves.nodes:d}", plot, _draw(curves, OWN_PAGE))
-    return with_caption(forms, caption, ANCHOR) + fold_time_values(curves)
+    return join_sections(with_caption(forms, caption, ANCHOR), fold_time_values(curves))
 
 
 def _draw(curves: TimeCurves, width: int) -> str:
@@ -30,32 +31,35 @@ def _draw(curves: TimeCurves, width: int) -> str:
     )
 
 
-def with_size_menu(figures: Mapping[int, str]) -> str:
-    """Return HTML that shows one of `figures`, with a menu that chooses the cluster size.
+def with_size_menu(figures: Mapping[int, Section]) -> Section:
+    """Return a section that shows one of `figures`, with a menu that chooses the cluster size.
 
-    `figures` maps each size to a figure's HTML, and the first is shown initially. A single figure
+    `figures` maps each size to a figure, and the first is shown initially. A single figure
     gets no menu.
     """
     first, *others = figures.values()
-    shown = f"<div id=over-time>{first}</div>"
+    shown = join_sections("<div id=over-time>", first, "</div>")
     if not others:
         return shown
     options = "".join(f"<option value={it:d}>{format_count(it, 'node')}</option>" for it in figures)
     menu = f"<select id=time-size>{options}</select>"
-    # The data of the Plotly figures must stay outside the menu's data, where the page collects it.
-    data = "".join(found[0] for figure in others for found in EMBEDDED.finditer(figure))
-    data += embed_json("time-sizes", {nodes: EMBEDDED.sub("", it) for nodes, it in figures.items()})
-    return f"<p class=menus><label>Cluster size {menu}</label></p>{shown}{data}"
+    body = f"<p class=menus><label>Cluster size {menu}</label></p>{shown.html}"
+    choices = {nodes: figure.html for nodes, figure in figures.items()}
+    return replace(join_sections(*figures.values()), html=body).with_data({"time-sizes": choices})
 
 
-def time_section(rows: Sequence[Row]) -> str:
-    """Return the report's figure over time with its heading, as HTML.
+def time_section(rows: Sequence[Row]) -> Section:
+    """Return the report's figure over time with its heading.
 
-    Return "" if no trial with a partition stored its request counts over time.
+    It is empty if no trial with a partition stored its request counts over time.
     """
     figures = {}
     for curves in build_stored_time_curves(rows):
         caption = describe_time_curves(curves)
         figure = with_caption(_draw(curves, DESKTOP), caption.brief, ANCHOR)
-        figures[curves.nodes] = figure + folded_notes(caption.conditions) + fold_time_values(curves)
-    return f"<h2>{TIME_TITLE}</h2>{with_size_menu(figures)}" if figures else ""
+        figures[curves.nodes] = join_sections(
+            figure, folded_notes(caption.conditions), fold_time_values(curves)
+        )
+    return (
+        join_sections(f"<h2>{TIME_TITLE}</h2>", with_size_menu(figures)) if figures else Section()
+    )

@@ -5,21 +5,19 @@ from html import escape
 from itertools import groupby
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
-from capray.common.theme import make_units_nonbreaking
 from capray.summaries.sweep_summary.point_table import PointCell, PointColumn, PointTable
 from capray.summaries.sweep_summary.summary import SweepSummary
 from capray.sweep.notes.notebook_notes import render_replays
 
 
-def render_point_table(summary: SweepSummary, figure: str = "") -> str:
+def render_point_table(summary: SweepSummary, caption: str = "") -> str:
     """Return the table of points as HTML, followed by findings, conditions and a replay command.
 
-    `figure` is the HTML of the figure that the caller shows above the table. Conditions that its
-    caption already states are left out.
+    `caption` belongs to the figure above the table. Conditions that it already states are left out.
     """
     drawn = _render_table(summary.table, [list(map(_heading, summary.table.columns))])
     findings = "".join(f"<p>{escape(sentence)}</p>" for sentence in summary.findings)
-    unstated = [it for it in summary.conditions if escape(make_units_nonbreaking(it)) not in figure]
+    unstated = [it for it in summary.conditions if it not in caption]
     conditions = escape(" ".join([*unstated, summary.workload]))
     notes = f"{findings}<p class=hint>{conditions}</p>{render_replays(summary.replays)}"
     return f"<div id=points>{drawn}{notes}</div>"

@@ -19,19 +19,20 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     definition_of,
     select_measure_columns,
 )
+from capray.summaries.captions.mean_text import format_mean_count
 from capray.summaries.headline.cells import (
     NOT_MEASURED,
     format_overwritten_count,
     format_stale_reads,
 )
-from capray.summaries.headline.sentences import describe_summarized_faults, format_mean_count
+from capray.summaries.headline.sentences import describe_summarized_faults
 from capray.summaries.headline.summary_by_database import (
     DatabaseSummary,
     PartitionSummary,
     list_linearizability_verdicts,
 )
 from capray.summaries.points.applicability import is_loss_measurable, stale_reads_apply
-from capray.summaries.points.estimate_text import format_estimate_briefly, format_trial_coverage
+from capray.summaries.points.estimate_text import format_trial_coverage, show_value
 from capray.summaries.points.plot_series import best_estimate, count_missing, read_point
 
 SEEN = (  # the main metrics, which are shown if they were measured
@@ -52,19 +53,19 @@ LINEARIZABLE = TableCell(html="<a href='#def-linearizable'>linearizable</a>")
 OTHERS = "<details><summary>{count} more metrics</summary>{table}</details>"
 
 
-def render_summary_table(rows: Sequence[Row], cut: PartitionSummary) -> str:
-    """Return the summary table as HTML. `rows` are the trials that `cut` summarizes."""
+def render_summary_table(rows: Sequence[Row], summary: PartitionSummary) -> str:
+    """Return the summary table as HTML. `rows` are the trials that `summary` summarizes."""
     columns = [*select_measure_columns(rows), OVERWRITTEN]
     main_columns = [column for column in columns if column.column in SEEN]
     main_columns.sort(key=lambda column: SEEN.index(column.column))
     others = [column for column in columns if column not in main_columns]
-    more = OTHERS.format(count=len(others), table=_table(rows, cut, others, truth=False))
-    points = [[row for row in rows if row["label"] == it.label] for it in cut.stores]
+    more = OTHERS.format(count=len(others), table=_table(rows, summary, others, truth=False))
+    points = [[row for row in rows if row["label"] == it.label] for it in summary.configurations]
     readings = (read_point(point, it.column) for point in points for it in columns)
     return WHOLE.format(
-        said=escape(describe_summarized_faults(cut)),
+        said=escape(describe_summarized_faults(summary)),
         growth="".join(f" {note}" for note in explain_bounds(readings)),
-        seen=_table(rows, cut, main_columns, truth=True),
+        seen=_table(rows, summary, main_columns, truth=True),
         others=more if others else "",
     )
 
@@ -79,7 +80,7 @@ def _table(
     head: list[str | TableCell] = ["configuration", *([LINEARIZABLE] if truth else [])]
     head += [TableCell(html=_heading(column)) for column in columns]
     lines = []
-    for configuration in summary.stores:
+    for configuration in summary.configurations:
         trials = [row for row in rows if row["label"] == configuration.label]
         cells = [_truth(configuration, summary, trials)] if truth else []
         cells += [_cell(configuration, column, trials) for column in columns]
@@ -148,10 +149,13 @@ def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
         return escape(missing.note(column.column, separator="\n")).replace("\n", "<br>")
     if estimate is None:
         return "\N{EN DASH}"
-    mean, _, interval = format_estimate_briefly(estimate, column.how).partition(" [")
-    if column.column == "lost_writes":
-        mean = format_mean_count(estimate.mean)
+    is_loss = column.column == "lost_writes"
+    mean = format_mean_count(estimate.mean) if is_loss else show_value(estimate.mean, column.how)
     mean = mark_bound(mean, read_point(rows, column.column).kind)
-    below = [f"[{interval}"] if interval else []
+    below = []
+    if estimate.low is not None and estimate.high is not None and estimate.low < estimate.high:
+        below.append(
+            f"[{show_value(estimate.low, column.how)}, {show_value(estimate.high, column.how)}]"
+        )
     below += [f"in {format_trial_coverage(estimate, rows)}"] if missing.omitted else []
     return escape(mean) + "".join(f"<br><span class=ci>{escape(text)}</span>" for text in below)

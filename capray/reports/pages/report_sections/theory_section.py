@@ -9,7 +9,7 @@ from html import escape
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.reports.pages.html import collapsible_section
+from capray.reports.pages.html import Section, collapsible_section
 from capray.summaries.points.cap_points import counterexamples, find_available_without_violation
 from capray.summaries.points.plot_series import deadline_of, names_by_label, partitioned_rows
 from capray.sweep.storage.manifest import Manifest
@@ -31,7 +31,7 @@ partition: {names}. The CAP theorem allows that only if the partition separated 
 replicas that it needs, so check which links the partition blocked.</p>"""
 
 
-def theorem_section(tidied: Sequence[Row], manifest: Manifest, shown: tuple[int, str]) -> str:
+def theorem_section(tidied: Sequence[Row], manifest: Manifest, shown: tuple[int, str]) -> Section:
     """Return the folded section on the CAP theorem, for the cluster size and duration `shown`."""
     own = [row for row in tidied if (row["nodes"], row["duration"]) == shown]
     body = render_theorem_verdict(tidied, deadline_of(manifest)) + render_expectations(
@@ -42,15 +42,15 @@ def theorem_section(tidied: Sequence[Row], manifest: Manifest, shown: tuple[int,
 
 def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:
     """Return an HTML paragraph that says whether the results agree with the CAP theorem."""
-    cut = partitioned_rows(tidied, deadline_us)
-    if not cut:
+    partitioned = partitioned_rows(tidied, deadline_us)
+    if not partitioned:
         return NOT_TESTED
     if against := counterexamples(tidied, deadline_us):
         return BROKEN.format(names=escape(", ".join(against)))
     if unrefuted := find_available_without_violation(tidied, deadline_us):
         return UNCONFIRMED.format(names=escape(", ".join(unrefuted)))
-    groups = len({(row["label"], row["nodes"]) for row in cut})
-    return HOLDS.format(groups=groups, trials=format_count(len(cut), "trial"))
+    groups = len({(row["label"], row["nodes"]) for row in partitioned})
+    return HOLDS.format(groups=groups, trials=format_count(len(partitioned), "trial"))
 
 
 def render_expectations(rows: Sequence[Row], manifest: Manifest) -> str:

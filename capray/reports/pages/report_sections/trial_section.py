@@ -7,7 +7,6 @@ To stay within `TRIAL_BYTES`, the section first drops the tooltips and then whol
 note lists.
 """
 
-import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -27,7 +26,7 @@ from capray.plotting.single_trial.timeline import build_timeline_dict
 from capray.plotting.single_trial.violation import draw_violation
 from capray.record.record import Record
 from capray.reports.pages.figure_html import adapt_for_phone, split_off_title
-from capray.reports.pages.html import as_json, embed_json, height_of
+from capray.reports.pages.html import Section, as_json, height_of
 
 TRIAL_BYTES = 5_000_000  # before compression, which leaves less than a third
 KEPT = 32  # the number of cached trials, because a running sweep's report is redrawn often
@@ -36,7 +35,7 @@ SECTION = """
 <div class=controls{hidden}><label>Show <select id=trial-pick>{options}</select></label></div>
 <div id=trial-notes>{trial_notes}</div>
 <div class=desk id=strips>{wide}</div><div class=phone id=strips-narrow>{narrow}</div>
-{closer}{note}{data}</section>"""
+{closer}{note}</section>"""
 CLOSER = """
 <details id=closer><summary>The same trial, node by node</summary><div id=why>
 <div class=desk id=evidence>{wide}</div><div class=phone id=evidence-narrow>{narrow}</div>
@@ -51,7 +50,6 @@ style='--high:{high}px;--high-narrow:{low}px'></div></div>"""
 NOTE = "<p class='check bad'>{note}</p>"
 EVIDENCE = {"evidence": True, "evidence-narrow": False}  # element id -> is it the wide one?
 LEFT = "<p class=faint>These trials are left out to keep the page small: {titles}.</p>"
-VIOLATING = re.compile(r"<option value=(\d+)(?: selected)? data-violates>(.*?)</option>")
 WHY_LINK = "<a href='#why' data-trial={index}>Why was {title} not linearizable?</a>"
 WHY = """
 <details><summary>Why {title} was not linearizable, as text</summary><pre>{text}</pre></details>"""
@@ -75,6 +73,13 @@ class DisplayedTrial:
     notes: Sequence[str] = field(default=(), compare=False)
 
 
+@dataclass(frozen=True)
+class SingleTrials(Section):
+    """The section of single trials, with a link to each violation of linearizability that it shows."""
+
+    violation_links: Sequence[str] = ()
+
+
 def trial_section(
     trials: Sequence[tuple[str, Record]],
     light: bool = False,
@@ -83,8 +88,8 @@ def trial_section(
     alone: bool = False,
     among: Mapping[str, int] = {},
     trial_notes: Sequence[Sequence[str]] = (),
-) -> str:
-    """Return the HTML section that shows single trials, or "" if there are none.
+) -> SingleTrials:
+    """Return the section that shows single trials, which is empty if there are none.
 
     Args:
         trials: The title and the record of each trial.
@@ -96,7 +101,7 @@ def trial_section(
         trial_notes: The warnings about each trial, which are visible only together with that trial.
     """
     if not trials:
-        return ""
+        return SingleTrials()
     shown = [
         DisplayedTrial(
             title, digest := record.digest(), record, details, alone, among.get(digest, 1), warnings
@@ -114,12 +119,10 @@ def trial_section(
     for i, trial in enumerate(shown):
         if i not in pages:  # A trial's warnings remain even if the trial is left out.
             notes = [*notes, *(f"{trial.title}: {note}" for note in trial.notes)]
-    return SECTION.format(
+    body = SECTION.format(
         heading="Request by request" if alone else "One trial, request by request",
         options="".join(
-            f"<option value={i}{' selected' if i == first else ''}"
-            f"{' data-violates' if pages[i].strips.get('evidence') else ''}>"
-            f"{escape(shown[i].title)}</option>"
+            f"<option value={i}{' selected' if i == first else ''}>{escape(shown[i].title)}</option>"
             for i in sorted(pages)
         ),
         hidden=" hidden" if len(pages) == 1 else "",
@@ -129,13 +132,14 @@ def trial_section(
         narrow=strips["strips-narrow"],
         closer="" if light else _details_section(pages[first]),
         note=LEFT.format(titles=escape("; ".join(omitted))) if omitted else "",
-        data="".join(page.data for page in pages.values()),
     )
-
-
-def link_violations(section: str) -> list[str]:
-    """Return a link to each violation of linearizability that the HTML `section` can show."""
-    return [WHY_LINK.format(index=i, title=title) for i, title in VIOLATING.findall(section)]
+    data = {name: text for page in pages.values() for name, text in page.data.items()}
+    links = [
+        WHY_LINK.format(index=i, title=escape(shown[i].title))
+        for i in sorted(pages)
+        if pages[i].strips.get("evidence")
+    ]
+    return SingleTrials(body, data, not light, links)
 
 
 def _format_notes(notes: Sequence[str]) -> str:
@@ -147,12 +151,12 @@ def _format_notes(notes: Sequence[str]) -> str:
 class TrialPage(NamedTuple):
     """The rendered parts of one trial in the report.
 
-    `strips` maps element ids to their HTML. `data` embeds the plotly figures, and `heights` has
+    `strips` maps element ids to their HTML. `data` holds the plotly figures, and `heights` has
     their heights.
     """
 
     strips: dict[str, str]
-    data: str
+    data: dict[str, str]
     heights: dict[str, int]
 
 
@@ -172,11 +176,13 @@ def _pages(shown: Sequence[DisplayedTrial], first: int, light: bool) -> dict[int
             drawn, evidence = draw_trial_violation(trial)
             words = evidence and WHY.format(title=escape(trial.title), text=escape(evidence))
             strips = {**strips, **drawn, "evidence-text": words}
-        data = "".join(embed_json(f"{kind}-{i}", figure.json) for kind, figure in figures.items())
-        data += embed_json(f"strips-{i}", strips) if len(shown) > 1 else ""
-        if spent + len(data) > TRIAL_BYTES and i != first:
+        data = {f"{kind}-{i}": figure.json for kind, figure in figures.items()}
+        if len(shown) > 1:
+            data[f"strips-{i}"] = as_json(strips)
+        size = sum(map(len, data.values()))
+        if spent + size > TRIAL_BYTES and i != first:
             continue
-        spent += len(data)
+        spent += size
         heights = {kind: figure.height for kind, figure in figures.items()}
         pages[i] = TrialPage(strips, data, heights)
     return pages

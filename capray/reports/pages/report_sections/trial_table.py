@@ -12,7 +12,7 @@ from typing import Any
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
 from capray.measures.measure import WINDOW_COUNTS
-from capray.reports.pages.html import collapsible_section, embed_json
+from capray.reports.pages.html import Section, collapsible_section
 from capray.reports.pages.page_commands import (
     build_replay_template,
     describe_replays,
@@ -46,7 +46,7 @@ unknown.{note}</p>
 <span class=turn><button id=before>Previous</button> <button id=after>Next</button></span>
 <span id=matching class=faint></span></div>
 <div class=scroll><table id=trials-table></table></div><div id=trial-detail></div>
-{data}"""
+"""
 TABLE_BYTES = 4_000_000
 MOST_ROWS = 4_000
 ESSENTIAL = (
@@ -78,7 +78,7 @@ FIRST = (  # the columns that have priority if not all columns fit
 
 def trials_table(
     rows: Sequence[Row], manifest: Manifest, deadline_us: int, stand_for: int = 0
-) -> str:
+) -> Section:
     """Return the folded HTML section with the table of one result's trials.
 
     If the rows are means of grid points, `stand_for` is the total number of trials behind them.
@@ -88,7 +88,7 @@ def trials_table(
 
 def table_of_results(
     results: Iterable[tuple[Sequence[Row], Manifest, str]], deadline_us: int, stand_for: int = 0
-) -> str:
+) -> Section:
     """Return the folded HTML section with one table of the trials of several results.
 
     Each result is given by its rows, its manifest and a name. A name other than "" is appended to
@@ -117,9 +117,9 @@ def table_of_results(
     note = f" Another {left} columns do not fit here, and are in table.csv and table.parquet."
     inexact = [row[INEXACT_CELLS] if stand_for else word_inexact_cells([row]) for row in rows]
     table = {"count": len(rows), "columns": packed, "inexact": inexact}
-    data = embed_json("rows", table) + embed_json("meta", meta)
+    body = Section(SECTION.format(note=note if left else ""))
     return collapsible_section(
-        "trials", "All trials", SECTION.format(note=note if left else "", data=data)
+        "trials", "All trials", body.with_data({"rows": table, "meta": meta})
     )
 
 
@@ -203,6 +203,8 @@ def _rounded(column: list[Any]) -> list[Any]:
     kinds = set(map(type, column))
     if kinds & {dict, list}:
         column = [json.dumps(cell) if isinstance(cell, (dict, list)) else cell for cell in column]
+    if tuple in kinds:  # The phrases of a caption, or the sizes of the zones.
+        column = [", ".join(map(str, cell)) if type(cell) is tuple else cell for cell in column]
     if float not in kinds:
         return column
     short = {value: _short(value) for value in {cell for cell in column if type(cell) is float}}

@@ -17,7 +17,6 @@ from capray.commands.compare import compare_directories
 from capray.commands.support.sweeps.live_page import WAIT_S, LivePage
 from capray.commands.support.sweeps.live_page_process import (
     LivePageRenderer,
-    mark_page_as_stopped,
     status_words,
 )
 from capray.reports.results_directory import write_report
@@ -334,7 +333,8 @@ def test_a_running_page_can_be_marked_as_stopped_without_rendering_it(half: Path
     drawer.look()
     drawer.draw({"total": 8, "failed": 1}, running=True)
     assert "<html data-renew=" in drawer.page.read_text().replace("lang=en ", "")
-    mark_page_as_stopped(drawer.page, {"command": "capray sweep --fresh tiny.toml"})
+    drawer.manifest["command"] = "capray sweep --fresh tiny.toml"
+    drawer.mark_as_stopped()
     assert status_of(drawer.page) == (
         "4 of 8 trials, 1 failed: the sweep was stopped. To resume it, run the same command again, "
         "but without --fresh."

@@ -100,21 +100,23 @@ def test_missing_per_side_staleness_falls_back_to_history_values_if_totals_agree
         "provably_stale_read_fraction_during_minority": 0.7,
         "provably_stale_read_fraction_during_majority": 0.3,
     }
-    small, large = cut_of(agreeing).stores[0].sides
+    small, large = cut_of(agreeing).configurations[0].sides
     assert (small.reads.wrong, large.reads.wrong) == pytest.approx((0.97 * 0.7, 0.3))
     fooled = {
         **agreeing,
         "provably_stale_read_fraction_during": 0.01,
         "provably_stale_read_fraction_during_minority": 0.0,
     }
-    small, large = cut_of(fooled).stores[0].sides  # a failing side's reads look fresh in a history
+    small, large = (
+        cut_of(fooled).configurations[0].sides
+    )  # a failing side's reads look fresh in a history
     assert (small.reads.wrong, large.reads.wrong) == pytest.approx((0.97 * 0.47, 0.47))
     known = {
         **fooled,
         "stale_read_fraction_during_minority": 0.9,
         "stale_read_fraction_during_majority": 0.2,
     }
-    small, large = cut_of(known).stores[0].sides
+    small, large = cut_of(known).configurations[0].sides
     assert (small.reads.wrong, large.reads.wrong) == pytest.approx((0.97 * 0.9, 0.2))
 
 
@@ -138,7 +140,7 @@ def test_partition_sides_are_listed_with_node_counts_and_the_largest_last(
     }
     asked = {"operations_during": 100, "operations_during_minority": 41}
     sided = {f"availability_during_{side}": 0.5 for side in columns}
-    configuration = cut_of({**bare, **asked, **sided, "shape": shape}).stores[0]
+    configuration = cut_of({**bare, **asked, **sided, "shape": shape}).configurations[0]
     assert [side.machines for side in configuration.sides] == machines
 
 
@@ -193,7 +195,7 @@ def test_each_configuration_is_shown_with_an_explanation_of_its_behaviour(
 ) -> None:
     configuration = cut_of(
         row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy}
-    ).stores[0]
+    ).configurations[0]
     assert configuration.why == says
     assert says in draw_headline_bars(
         cut_of(row(policy, **{"small": 0.5, "large": 1.0, **more}) | {"policy": policy})
@@ -214,7 +216,7 @@ def test_every_explanation_fits_in_52_characters() -> None:
 def test_partition_sides_of_equal_size_get_equal_numbers_of_dots() -> None:
     two = {**SLOW, "nodes": 2, "shape": "halves"}
     summary = summarize_partition(normalize_rows([two]), 2, "20s", S)
-    assert [side.machines for side in summary.stores[0].sides] == [1, 1]
+    assert [side.machines for side in summary.configurations[0].sides] == [1, 1]
     assert [block.dots for block in DotsDrawing(summary, WIDE, LIGHT).common] == [24, 24]
 
 
@@ -222,7 +224,7 @@ def test_configurations_are_ranked_by_the_number_of_writes_that_they_lost() -> N
     """`guarded` loses every write that it acknowledges, but it acknowledges few."""
     guarded = row("guarded", 0.2, 0.5, lost_writes_during=5, operations_during_write=5)
     summary = cut_of(SERVER, LOG, EAGER, guarded, LOSER)
-    assert [(one.label, one.group) for one in summary.stores] == [
+    assert [(one.label, one.group) for one in summary.configurations] == [
         *(("loser", LOST), ("guarded", LOST), ("eager", TWO), ("log", TWO), ("server", ONE))
     ]
     assert "4 of 5 configurations had anomalies (2 configurations lost" in headline(summary)[0]
@@ -350,7 +352,9 @@ def test_a_summary_opens_with_a_loss_exactly_if_some_trial_lost_a_write(grid_cou
         first_line = next(format_sweep_table(summary, 1000, " |")).plain
         assert (" lost" in first_line) == bool(lossy), seed
         named = {
-            configuration.name for configuration in summary.stores if configuration.group == LOST
+            configuration.name
+            for configuration in summary.configurations
+            if configuration.group == LOST
         } | {label for label, own in summary.hidden.by_label.items() if Anomaly.LOST_WRITES in own}
         assert named == {trial["label"] for trial in lossy}, seed
 
@@ -371,7 +375,7 @@ def test_a_count_over_all_cluster_sizes_does_not_use_the_name_for_one_size() -> 
     rows = [SLOW | {"nodes": nodes, "name": f"store, RF={nodes}"} for nodes in (5, 9)]
     rows[1]["lost_writes"] = 4
     summary = summarize_partition(rows, 5, SLOW["duration"], 1_000_000)
-    assert [configuration.name for configuration in summary.stores] == ["store, RF=5"]
+    assert [configuration.name for configuration in summary.configurations] == ["store, RF=5"]
     assert "store (RF=n) lost acknowledged writes" in headline(summary)[1]
 
 
@@ -392,10 +396,10 @@ def test_the_loss_of_a_zone_has_two_sides_and_keeps_the_configurations_name() ->
     rows = [SLOW | {"nodes": point.nodes, "shape": point.variant.shape} for point in points(sweep)]
     _, sizes = summarize_default_and_sizes(rows, build_sweep_manifest(sweep, "local", ""))
     assert [summary.sides for summary in sizes] == [(2, 3), (3, 6)]
-    assert [summary.stores[0].name for summary in sizes] == ["slow", "slow"]
+    assert [summary.configurations[0].name for summary in sizes] == ["slow", "slow"]
 
 
 def test_remote_clients_are_summarized_together_because_sides_miss_failed_connections() -> None:
     remote = MAGIC | {"availability_during": 0.7, "client_availability_during_app": 0.7}
     summary, _ = summarize_default_and_sizes([remote], {})
-    assert [side.answered for side in summary.stores[0].sides] == [0.7]
+    assert [side.answered for side in summary.configurations[0].sides] == [0.7]

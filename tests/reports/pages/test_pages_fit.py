@@ -26,7 +26,7 @@ pytestmark = [
     pytest.mark.extended,
     pytest.mark.skipif(CHROMIUM is None, reason="no Chromium on this machine"),
 ]
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 RESULTS = Results(ROOT / "results" / "ci-partition-sweep")
 INCIDENT = "postgres-failover-in-43s"
 # Opens all that is folded, and draws all figures.

@@ -57,7 +57,9 @@ def test_kafka_has_as_many_leaders_as_keys():
 )
 def test_the_line_of_an_example_follows_its_trials_and_not_its_class(trial, predicate):
     summary = cut_of(trial)
-    declared = summary._replace(stores=(summary.stores[0]._replace(cap_class="CP"),))
+    declared = summary._replace(
+        configurations=(summary.configurations[0]._replace(cap_class="CP"),)
+    )
     assert f"x (CP) {predicate}" in headline(declared)[1]
     assert "CP" not in "".join(headline(summary))
 
@@ -73,7 +75,7 @@ def test_an_available_configuration_without_a_violation_does_not_confirm_the_the
 def test_a_handful_of_requests_gets_no_rank_and_no_verdict():
     summary = cut_of(SLOW | {"operations_during": 2}, EAGER, SERVER)
     text = "\n".join(line.plain for line in format_sweep_table(summary, 200, " |"))
-    assert summary.stores[-1].heading == TOO_FEW
+    assert summary.configurations[-1].heading == TOO_FEW
     assert "slow received fewer than 10 requests per trial" in text
     assert "50%" not in text
     assert THEOREM not in text
