@@ -31,7 +31,7 @@ MAY_IMPORT = {
     "sweep": "record replica policies scenario simulation user_files ray_actors measures",
     "sweep/study_framework": "record replica scenario measures sweep",
     "explaining": "record replica policies scenario measures/checkers measures sweep",
-    "summaries": "record replica policies measures sweep sweep/study_framework explaining",
+    "summaries": "record replica policies scenario measures sweep sweep/study_framework explaining",
     "plotting": "record replica policies measures sweep explaining summaries",
     "plotting/study_reports": "measures sweep/study_framework summaries plotting",
     "reports": "record replica policies scenario measures sweep sweep/study_framework explaining summaries plotting",
