@@ -37,9 +37,11 @@ from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.running.trial_rows import rerun_row
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.old_sweeps import (
+from capray.sweep.storage.migration.defaults import has_former_defaults
+from capray.sweep.storage.migration.resuming import (
     keep_stored_fixed_seed_count,
     select_rows_of_second_spellings,
+    with_length_like,
 )
 from capray.sweep.validity.corrections import (
     CURRENT_REVISIONS,
@@ -54,7 +56,6 @@ from capray.sweep.validity.matching import (
 )
 from capray.sweep.validity.provenance import (
     METRICS_REVISION,
-    MODELS_REVISION,
     build_provenance,
 )
 from capray.sweep.validity.row_comparison import (
@@ -107,12 +108,13 @@ def check_stored_sweep(
     manifest, stored = _read_results_to_check(directory, where.engine, fresh)
     sweep = inline_sweep_sample_files(keep_stored_fixed_seed_count(sweep, directory))
     change = describe_spec_change(manifest, build_sweep_manifest(sweep, where.engine, ""))
-    if change or manifest["defaults_revision"] != sweep.defaults_revision:
+    if change or has_former_defaults(manifest):
         if manifest["kind"] != "sweep":
             return _report_spec_change(directory, change, as_json)
-        stored_sweep = _read_stored_sweep(manifest, sweep)
+        comparable = with_length_like(manifest, sweep.until_settled)
+        stored_sweep = inline_sweep_sample_files(sweep_from_manifest(comparable))
         if change := describe_changed_trials(stored_sweep, sweep):
-            corrections = find_changed_defaults(stored_sweep, sweep)
+            corrections = find_changed_defaults(comparable, sweep)
             code = _report_spec_change(directory, change, as_json, corrections)
             _print_corrections([] if as_json else corrections, manifest)
             return code
@@ -139,15 +141,6 @@ def _check_answer(
     results = Results(directory)
     stored = load_script_answer(directory, results.manifest())
     return find_answer_change(stored, compute_answer(results))
-
-
-def _read_stored_sweep(manifest: Manifest, wanted: Sweep) -> Sweep:
-    """Return the sweep of a manifest in the form in which it is compared with `wanted`."""
-    stored = inline_sweep_sample_files(sweep_from_manifest(manifest))
-    if MODELS_REVISION in manifest:
-        return stored
-    # That release never extended a trial. The rerun shows whether that matters.
-    return msgspec.structs.replace(stored, until_settled=wanted.until_settled)
 
 
 def check_stored_batches(

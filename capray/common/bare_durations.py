@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
+from typing import Any
 
 from capray.errors import invalid_value, show_us, warn_input
 
@@ -42,8 +43,9 @@ def collect_bare_durations() -> Iterator[set[tuple[str, str]]]:
 def with_unit(number: int | str) -> str:
     """Return a stored bare number as microseconds, in a spelling that `as_stored` can undo.
 
-    A scenario's digest covers the settings of clients, faults and transactions as they are written.
-    The leading zeros tell such a duration from one that was stored with its unit.
+    A scenario's digest covers the settings of clients, faults and transactions as they are written,
+    and a row's key has the values of the sweep's axes. The leading zeros tell such a duration from one
+    that was stored with its unit.
 
     >>> with_unit(500), with_unit("500"), as_stored("0500us"), as_stored("00500us")
     ('0500us', '00500us', 500, '500')
@@ -53,9 +55,9 @@ def with_unit(number: int | str) -> str:
     return f"{'-' * (number < 0)}0{abs(number)}us"
 
 
-def as_stored(text: str) -> int | str:
-    """Return the bare number for which `with_unit` gives `text`, or else the text itself."""
-    match = re.fullmatch(r"0(0?)([1-9]\d*)us", text)
+def as_stored(value: Any) -> Any:
+    """Return the bare number for which `with_unit` gives `value`, or else the value itself."""
+    match = isinstance(value, str) and re.fullmatch(r"0(0?)([1-9]\d*)us", value)
     if not match:
-        return text
+        return value
     return match[2] if match[1] else int(match[2])

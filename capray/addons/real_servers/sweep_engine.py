@@ -17,7 +17,7 @@ from capray.sweep.results import LazyRows, Manifest
 from capray.sweep.running.stages import Stage
 from capray.sweep.running.sweep_engine import SweepEngine
 from capray.sweep.running.trial_rows import make_row_builder, point_of_row
-from capray.sweep.storage.old_sweeps import keep_fixed_length_of_real_trials
+from capray.sweep.storage.migration.resuming import keep_fixed_length_of_real_trials
 from capray.sweep.storage.stored_columns import to_stored
 from capray.sweep.validity.verification import TrialRerunner
 

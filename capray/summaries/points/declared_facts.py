@@ -50,7 +50,7 @@ def is_nine_database_sweep(manifest: Manifest) -> bool:
 
     The value of `--scale` with which the sweep ran does not matter.
     """
-    return manifest.get("kind") == "sweep" and has_built_in_points(sweep_from_manifest(manifest))
+    return manifest.get("kind") == "sweep" and has_built_in_points(manifest)
 
 
 def count_log_leaders(manifest: Manifest | None, row: Row) -> int:

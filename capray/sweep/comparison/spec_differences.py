@@ -15,7 +15,6 @@ import msgspec
 
 from capray.errors import UNITS_US, InputError, duration_us
 from capray.policies import POLICIES
-from capray.scenario.former_defaults import DEFAULTS_REVISION, state_former_defaults
 from capray.scenario.links import PRESETS, Link, extend_link
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario
@@ -30,6 +29,7 @@ from capray.sweep.specification.comparable_spec import (
 from capray.sweep.specification.point_key import identify_duration
 from capray.sweep.specification.size_limit import OversizedSweep
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.migration.defaults import stored_scenario
 
 SETTINGS = "settings."
 DURATION = re.compile(rf"\d{{1,9}}(\.\d{{1,3}})?({'|'.join(UNITS_US)})")
@@ -51,10 +51,7 @@ class ResultParameters:
             spec = _defaults_of(Sweep) | spec
         self.shared = {name: spec[name] for name in spec if name not in SELECTION_FIELDS}
         if "scenario" in spec:
-            revision = manifest.get("defaults_revision", DEFAULTS_REVISION)
-            self.shared["scenario"] = _with_defaults(
-                state_former_defaults(spec["scenario"], revision)
-            )
+            self.shared["scenario"] = _with_defaults(stored_scenario(manifest))
         self.configurations: dict[str, list[str]] = {}
         self._by_label: dict[str, dict[int, Parameters]] = {}
         self._places: list[set[tuple[int, int | str]]] = []  # Each grid's sizes and durations.
@@ -78,12 +75,7 @@ class ResultParameters:
                 label = point.variant.label
                 self.configurations.setdefault(point.line, []).append(label)
                 self._by_label.setdefault(label, {})[number] = _parameters_of(sweep, point)
-        for field in (
-            "base",
-            "at_us",
-            "until_settled",
-            "defaults_revision",
-        ):  # The points have these fields.
+        for field in ("base", "at_us", "until_settled"):  # The points have these fields.
             self.shared.pop(field, None)
 
     def drop_grids_outside(self, other: ResultParameters) -> None:

@@ -36,10 +36,10 @@ from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.specification.axes import is_field_of_link
 from capray.sweep.specification.study_registry import load_study
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.old_files import SUPERSEDED_FILE
-from capray.sweep.storage.old_sweeps import (
+from capray.sweep.storage.migration.resuming import (
     engine_of_unlogged_trials,
 )
+from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.rows import digest as digest_rows
 from capray.sweep.validity.corrections import describe_corrections
 from capray.sweep.validity.provenance import build_provenance
@@ -58,7 +58,6 @@ def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> Manifest:
     }
     provenance = build_provenance((variant.policy for variant in sweep.variants), spec)
     manifest = new_manifest("sweep", sweep.name, engine, command, spec, **provenance)
-    manifest["defaults_revision"] = sweep.defaults_revision
     if labels := _list_labels_without_tcp(sweep):
         manifest["labels_without_tcp"] = labels  # A reader never imports a custom policy.
     if sweep.study and (titles := load_study(sweep.study).titles):

@@ -22,11 +22,6 @@ from capray.errors import InputError, invalid_value
 from capray.record.record import Record
 from capray.record.stored_records import is_real
 from capray.replica.user_modules import KEPT_MAIN, MAIN
-from capray.scenario.former_defaults import (
-    DEFAULTS_REVISION,
-    require_known_revision,
-    state_former_defaults,
-)
 from capray.scenario.scenario import Scenario
 from capray.scenario.toml_format import with_matrix_units
 from capray.sweep.grid import (
@@ -40,7 +35,7 @@ from capray.sweep.grid import (
 )
 from capray.sweep.specification.point_key import place_of_row
 from capray.sweep.storage.manifest import SOURCES, Manifest
-from capray.sweep.storage.old_inputs import write_out_units
+from capray.sweep.storage.migration.defaults import REVISION_FIELD, stored_scenario
 
 # Between double quotes, such text means the same in POSIX shells and in PowerShell.
 PORTABLE_TEXT = re.compile(r"(?:[\w ,.:;=+*/|<>@#~^&?'(){}\[\]%-]|\\(?=\w))*")
@@ -61,17 +56,7 @@ def _scenario_dict(manifest: Manifest, row: Row) -> dict[str, Any] | None:
     sweep, point = _find_sweep_and_point_of_row(manifest, row)
     if point is None:
         return None
-    partition_us = partition_duration_us(point, row["seed"])
-    raw = build_scenario_dict(sweep, point, partition_us)
-    return raw if sweep.defaults_revision else write_out_units(raw)
-
-
-def _scenario_dict_of_run(manifest: Manifest) -> dict[str, Any]:
-    """Return the scenario that `capray run` stored, with the defaults that applied to it."""
-    revision = manifest.get("defaults_revision", DEFAULTS_REVISION)
-    require_known_revision(revision)
-    raw = state_former_defaults(manifest["spec"]["scenario"], revision)
-    return raw if revision else write_out_units(raw)
+    return build_scenario_dict(sweep, point, partition_duration_us(point, row["seed"]))
 
 
 def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, Point | None]:
@@ -79,7 +64,7 @@ def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, P
 
     The point is None if the sweep has none with the row's label, cluster size and duration.
     """
-    names = "spec", "version", "defaults_revision"
+    names = "spec", "version", REVISION_FIELD
     spec_fields = {name: value for name, value in manifest.items() if name in names}
     sweep, by_coordinates = _parse_sweep_and_index_points(msgspec.json.encode(spec_fields))
     spelled = row.get("label"), row.get("nodes"), row.get("duration")
@@ -104,7 +89,7 @@ def replay_command(manifest: Manifest, row: Row, directory: Path | None = None) 
     if row.get("replay"):
         return str(row["replay"])
     is_run = manifest.get("kind") == "run" and "scenario" in manifest.get("spec", {})
-    raw = _scenario_dict_of_run(manifest) if is_run else _scenario_dict(manifest, row)
+    raw = stored_scenario(manifest) if is_run else _scenario_dict(manifest, row)
     if raw is None:
         return ""
     fields = {name: value for name, value in _without_nulls(raw).items() if value != {}}
@@ -179,7 +164,7 @@ def scenario_of_row(manifest: Manifest, row: Row) -> Scenario:
     """Rebuild the scenario of a result row from the manifest of its directory."""
     if manifest["kind"] == "run":
         try:
-            return msgspec.convert(_scenario_dict_of_run(manifest), Scenario).resolved()
+            return msgspec.convert(stored_scenario(manifest), Scenario).resolved()
         except (KeyError, TypeError, msgspec.ValidationError) as error:
             raise InputError(
                 f"manifest: this version of capray cannot read the stored scenario ({error})"

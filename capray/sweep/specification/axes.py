@@ -28,6 +28,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from capray.common.bare_durations import as_stored
 from capray.errors import InputError, duration_us, invalid_value, refused_because
 from capray.policies import load_uncached
 from capray.scenario.links import Link, extend_link, link_preset
@@ -241,12 +242,11 @@ def axis_combinations(over: Mapping[str, Iterable[Any]], policy: str) -> Iterato
         yield {name: value for choice in chosen for name, value in choice.items()}
 
 
-def apply_axis_values(raw: dict[str, Any], values: AxisValues, extends: bool = True) -> None:
+def apply_axis_values(raw: dict[str, Any], values: AxisValues) -> None:
     """Write one trial's values of the swept parameters into the scenario dictionary `raw`.
 
     For example, `{"rate": 10}` sets `raw["workload"]["rate"]`. An axis changes only its own field,
-    so the link keeps the other values of its preset, which can itself be an axis. `extends` is false
-    for results up to version 0.14.0, in which a partial link did not extend another.
+    so the link keeps the other values of its preset, which can itself be an axis.
     """
     require_single_rate({name.removeprefix("workload."): value for name, value in values.items()})
     for name, value in sorted(values.items(), key=lambda axis: is_field_of_link(axis[0])):
@@ -259,20 +259,19 @@ def apply_axis_values(raw: dict[str, Any], values: AxisValues, extends: bool = T
             continue
         plain = convert_units({target.field: value})
         if target.part == "scenario":
-            raw.update(extend_fields(raw, plain) if extends else plain)
+            raw.update(extend_fields(raw, plain))
         elif target.part == "workload":
             raw["workload"] = override_workload(raw.get("workload", {}), plain)
         else:
             link = raw.get("link", Scenario().link)
-            if extends:
-                link = extend_link(Scenario().link, convert_units({"link": link})["link"])
+            link = extend_link(Scenario().link, convert_units({"link": link})["link"])
             table = msgspec.to_builtins(link_preset(link)) if isinstance(link, str) else link
             raw["link"] = {**table, **plain}
 
 
 def format_label_suffix(values: AxisValues) -> str:
     """Format axis values as a suffix for a configuration's label, such as `, rate 10`."""
-    return "".join(f", {name} {_format_value(value)}" for name, value in values.items())
+    return "".join(f", {name} {_format_value(as_stored(value))}" for name, value in values.items())
 
 
 def _format_value(value: Any) -> str:
@@ -289,7 +288,7 @@ def axis_result_columns(label: str, policy: str, values: AxisValues) -> dict[str
     if not values:
         return {}
     row: dict[str, Any] = {f"{AXIS_PREFIX}label": label}
-    for name, value in values.items():
+    for name, value in zip(values, map(as_stored, values.values())):
         target = find_field_varied_by_axis(name, policy)
         column = AXIS_PREFIX + name.replace(".", "_")
         row[column] = value if isinstance(value, int | float) else _format_value(value)

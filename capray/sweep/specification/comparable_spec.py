@@ -8,6 +8,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
+import msgspec
+
 from capray.errors import show_us
 
 # The fields of a configuration that affect only how results are displayed.
@@ -80,7 +82,7 @@ def describe_first_difference(a: Any, b: Any, where: str) -> str:
 
     The values may be nested dictionaries and lists. `where` is their name in the text, so "spec"
     can give "spec.seeds is 8 in the stored results and 4 in this run". An empty field that only one
-    value has is ignored, because earlier versions had fewer fields.
+    value has is ignored, because a manifest may omit such a field.
     """
     if isinstance(a, dict) and isinstance(b, dict):
         for name in sorted({*a, *b}):
@@ -113,6 +115,10 @@ class SpecDifference(NamedTuple):
     second: str
     label: str = ""
 
+    def describe_against_stored(self) -> str:
+        """Describe the difference, whose first value is the stored one, as a clause."""
+        return f"{self.path} is {self.first} in the stored results and {self.second} in this run"
+
 
 def nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
     """Yield a `SpecDifference` for each value that differs between nested dictionaries or lists.
@@ -132,6 +138,18 @@ def nested_differences(a: Any, b: Any, path: str) -> Iterator[SpecDifference]:
         yield SpecDifference(
             path.removesuffix("_us"), format_parameter(a, path), format_parameter(b, path)
         )
+
+
+def as_plain_data(value: Any) -> Any:
+    """Convert nested structs to dictionaries and lists, and keep every field.
+
+    msgspec's own conversion would omit some fields that have their default values.
+    """
+    if isinstance(value, msgspec.Struct):
+        value = {"type": value.__struct_config__.tag, **msgspec.structs.asdict(value)}
+    if isinstance(value, dict):
+        return {str(name): as_plain_data(item) for name, item in value.items()}
+    return list(map(as_plain_data, value)) if isinstance(value, (list, tuple)) else value
 
 
 def format_parameter(value: Any, path: str) -> str:

@@ -9,8 +9,9 @@ import json
 
 import msgspec
 
-from capray.sweep.grid import Sweep
-from capray.sweep.storage.old_defaults import without_old_settings
+from capray.sweep.grid import Sweep, sweep_from_stored_spec
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.migration.defaults import spec_as_written
 
 POINT_HASHES = {
     "default": "3fc9e6aab160d0c6",
@@ -53,28 +54,20 @@ NAMED_AFTER_PARTITION = (
 )
 
 
-def has_built_in_points(sweep: Sweep) -> bool:
-    """Return whether `sweep` is the built-in nine-database sweep, judging by its points.
+def has_built_in_points(manifest: Manifest) -> bool:
+    """Return whether a stored sweep is the built-in nine-database sweep, judging by its points.
 
     That sweep has one set of points for each value of the option `--scale`, such as `ci` or `full`,
-    and `sweep` must match one of these sets exactly. Its seeds, display names and notes do not
-    matter.
+    and the stored sweep must match one of these sets exactly. Its seeds, display names and notes do
+    not matter.
     """
+    sweep = sweep_from_stored_spec(spec_as_written(manifest), manifest.get("version", ""))
     return hash_points(sweep) in POINT_HASHES.values()
 
 
 def hash_points(sweep: Sweep) -> str:
     """Return a hash of the fields that define a sweep's points."""
-    variants = [
-        (
-            it.label,
-            it.policy,
-            without_old_settings(it.policy, it.settings, sweep.defaults_revision),
-            it.shape,
-            it.base,
-        )
-        for it in sweep.variants
-    ]
+    variants = [(it.label, it.policy, it.settings, it.shape, it.base) for it in sweep.variants]
     grids = [(it.nodes, it.durations, it.labels, it.base, it.over, it.shape) for it in sweep.grids]
     fields = msgspec.to_builtins([variants, grids, sweep.base, sweep.at_us], str_keys=True)
     return hashlib.blake2b(json.dumps(fields, sort_keys=True).encode(), digest_size=8).hexdigest()

@@ -10,18 +10,16 @@ describe.
 
 import json
 import shlex
-import warnings
+from functools import partial
 from pathlib import Path
 from typing import Any, cast
 
 import msgspec
 
-from capray.errors import InputError, InputWarning
+from capray.errors import InputError
 from capray.record.stored_records import is_real
 from capray.scenario.former_defaults import relative_to_first_defaults
 from capray.scenario.links import inline_sample_files
-from capray.scenario.scenario import Scenario
-from capray.scenario.transaction_clients import resolve_client_groups
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -29,33 +27,31 @@ from capray.sweep.grid import (
     coordinates,
     points,
     sweep_from_manifest,
+    sweep_from_stored_spec,
 )
 from capray.sweep.specification.comparable_spec import (
+    as_plain_data,
     describe_first_difference,
-    nested_differences,
     spec_with_larger_seed_count,
     with_plain_name,
     without_display_fields,
 )
 from capray.sweep.specification.point_key import identify_duration
 from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
+from capray.sweep.storage.migration.defaults import has_former_defaults
+from capray.sweep.storage.migration.resuming import with_length_like
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_measures import register_user_measures
+from capray.sweep.validity.changed_defaults import ChangedDefaults
 from capray.sweep.validity.identity import TrialIdentity, decide
-from capray.sweep.validity.provenance import MODELS_REVISION
 from capray.user_files.changed_files import find_changed_files
-
-PARTIAL_LINK = "A link without a latency now extends the link that it replaces."
 
 
 def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str:
     """Say why the sweep of `manifest` cannot resume in `directory`, or return "" if it can."""
     stored = read_manifest(directory)
     if difference := describe_spec_change(stored, manifest, may_grow=True):
-        # A simulated trial is replaced if only the defaults have changed since it ran.
-        former: Any = {**manifest, "defaults_revision": stored["defaults_revision"]}
-        if is_real(stored) or describe_spec_change(stored, former, may_grow=True):
-            return difference
+        return difference
     if not stored_file(directory / "trials.jsonl").exists():
         return ""
     recorded = stored.get(SOURCES, {})
@@ -69,7 +65,8 @@ def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str
 def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = False) -> str:
     """Say how the specification in the manifest `wanted` differs from a stored one, or return "".
 
-    If `may_grow` is true, `wanted` may add points and seeds without that counting as a difference.
+    If `may_grow` is true, as for a resumed sweep, `wanted` may add points and seeds. Simulated trials
+    may then also differ because of new defaults, since the sweep replaces such trials.
     """
     for name in ("kind", "name"):
         if with_plain_name(stored)[name] != with_plain_name(wanted)[name]:
@@ -77,37 +74,50 @@ def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = Fa
     if is_real(stored) != is_real(wanted):
         kind = "ran on real servers" if is_real(stored) else "are simulated"
         return f"the stored trials {kind}"
-    # Older manifests refer to sample files, whereas new manifests contain the samples.
+    stored = with_length_like(stored, bool(wanted["spec"].get("until_settled")))
+    # A file of latency samples equals the samples that it contains.
     specs = json.loads(json.dumps([inline_sample_files(stored["spec"]), wanted["spec"]]))
     old, new = map(with_plain_name, specs)
     for spec in (old, new):
         spec.pop("files", None)  # The list changes no trial, and the files have their own digests.
-        if MODELS_REVISION not in stored:
-            # That release never extended a trial. Verifying its rows shows whether that matters.
-            spec.pop("until_settled", None)
     grown = spec_with_larger_seed_count(old, new) if may_grow else old
     difference = describe_first_difference(
         without_display_fields(grown), without_display_fields(new), "spec"
     )
-    has_other_defaults = stored.get("defaults_revision") != wanted.get("defaults_revision")
-    if not (may_grow and stored["kind"] == "sweep" and (difference or has_other_defaults)):
+    if not (may_grow and stored["kind"] == "sweep" and (difference or has_former_defaults(stored))):
         return difference
     try:
-        first, second = (
-            cast(Manifest, {**it, "spec": spec}) for it, spec in ((stored, old), (wanted, new))
+        return _describe_unreplaceable_trials(
+            cast(Manifest, {**stored, "spec": old}), sweep_from_stored_spec(new)
         )
-        return describe_changed_trials(
-            sweep_from_manifest(first), sweep_from_manifest(second), may_grow=True
-        )
-    except InputError:  # The stored sweep cannot be expanded into its points here.
+    except InputError as error:  # The stored sweep cannot be expanded into its points here.
+        return difference or str(error)
+
+
+def _describe_unreplaceable_trials(stored: Manifest, wanted: Sweep) -> str:
+    """Say which stored trials the resumed sweep `wanted` can neither keep nor replace, or return ""."""
+    describe = partial(describe_changed_trials, sweep_from_manifest(stored), wanted, may_grow=True)
+    if not has_former_defaults(stored):
+        return describe()
+    defaults = ChangedDefaults(stored, wanted)
+    if difference := describe(defaults=defaults):
         return difference
+    if is_real(stored) and (difference := describe()):
+        return (
+            f"{difference}, because a default has changed since version {stored['version']}. "
+            f"To resume with the old values, {defaults.describe_old_values()}"
+        )
+    return ""
 
 
-def describe_changed_trials(stored: Sweep, wanted: Sweep, may_grow: bool = False) -> str:
+def describe_changed_trials(
+    stored: Sweep, wanted: Sweep, may_grow: bool = False, defaults: ChangedDefaults | None = None
+) -> str:
     """Say how the trials of `wanted` differ from those of `stored`, or return "" if they do not.
 
     If `may_grow` is true, as for a resumed sweep, further points and seeds in `wanted` are no
     difference. Writing `60s` as `1min` then is one, because it would change the stored rows' keys.
+    With `defaults`, the values that differ only because of a new default do not count either.
 
     Raises InputError if a scenario of `wanted` is invalid.
     """
@@ -130,6 +140,11 @@ def describe_changed_trials(stored: Sweep, wanted: Sweep, may_grow: bool = False
     for point, identity in old:
         candidates = unmatched.get(place_of_point(point), [])
         partner = next((it for it in candidates if not decide(identity, it[1]).reason), None)
+        if not partner and defaults and (changes := defaults.compare(point)):
+            for change in changes.by_user:
+                return f"{change.describe_against_stored()} ({name_grid_point(point)})"
+            label = point.variant.label
+            partner = next((it for it in candidates if it[0].variant.label == label), None)
         if partner is None:
             lost.append((point, identity))
             continue
@@ -158,53 +173,24 @@ def identify_first_trial(sweep: Sweep, point: Point, has_spelling: bool = False)
     """
     seed = sweep.first_seed + point.variant.seed_offset
     scenario = build_trial_scenario(sweep, point, seed)
-    resolved = _as_plain_data(relative_to_first_defaults(scenario))
+    resolved = as_plain_data(relative_to_first_defaults(scenario))
     resolved["duration_us"] = resolved.pop("duration_us")  # A message names a changed fault first.
     if has_spelling:
-        resolved["row"] = _as_plain_data(coordinates(sweep, point, scenario, seed))
-    settings = _as_plain_data(scenario.settings_with_defaults)
+        resolved["row"] = as_plain_data(coordinates(sweep, point, scenario, seed))
+    settings = as_plain_data(scenario.settings_with_defaults)
     return TrialIdentity(resolved, seed, all_settings=settings)
 
 
-def find_changed_defaults(stored: Sweep, wanted: Sweep) -> list[str]:
+def find_changed_defaults(stored: Manifest, wanted: Sweep) -> list[str]:
     """Return a line for each new default that makes `wanted` mean other trials than the stored ones.
 
     The list is empty if both have the same trials, or if they also differ in something else.
     """
-    former = msgspec.structs.replace(wanted, defaults_revision=stored.defaults_revision)
-    if former == wanted or not describe_changed_trials(stored, wanted):
+    if not has_former_defaults(stored):
         return []
-    if describe_changed_trials(stored, former):
-        return []
-    lines = []
-    with warnings.catch_warnings(action="ignore", category=InputWarning):
-        for old, new in zip(points(former), points(wanted)):
-            before = build_trial_scenario(former, old, former.first_seed)
-            now = build_trial_scenario(wanted, new, wanted.first_seed)
-            lines += [f"{now.policy}: {rule}" for rule in describe_new_defaults(before, now)]
-    return list(dict.fromkeys(lines))
-
-
-def describe_new_defaults(before: Scenario, now: Scenario) -> list[str]:
-    """Return a sentence for each value in which the two meanings of one scenario differ."""
-    old, new = (
-        _as_plain_data(it)
-        | {
-            "settings": _as_plain_data(it.settings_with_defaults),
-            "clients": _as_plain_data(resolve_client_groups(it)),
-        }
-        for it in (before, now)
-    )
-    if old["link"] != new["link"]:
-        return [*_describe_defaults(old | {"link": new["link"]}, new), PARTIAL_LINK]
-    return _describe_defaults(old, new)
-
-
-def _describe_defaults(old: dict[str, Any], new: dict[str, Any]) -> list[str]:
-    return [
-        f"{path.removeprefix('settings.')} now defaults to {now} instead of {before}."
-        for path, before, now, _ in nested_differences(old, new, "")
-    ]
+    defaults = ChangedDefaults(stored, wanted)
+    differs = describe_changed_trials(sweep_from_manifest(stored), wanted, defaults=defaults)
+    return [] if differs else defaults.describe()
 
 
 def most_seeds_of(sweep: Sweep, point: Point) -> int:
@@ -236,15 +222,3 @@ def fields_of_all_points(sweep: Sweep) -> dict[str, Any]:
 def place_of_point(point: Point) -> object:
     """Return a hashable value that identifies a point, however its duration is spelled."""
     return point.line, point.nodes, identify_duration(point.duration), frozenset(point.over)
-
-
-def _as_plain_data(value: Any) -> Any:
-    """Convert nested structs to dictionaries and lists, and keep every field.
-
-    msgspec's own conversion would omit some fields that have their default values.
-    """
-    if isinstance(value, msgspec.Struct):
-        value = {"type": value.__struct_config__.tag, **msgspec.structs.asdict(value)}
-    if isinstance(value, dict):
-        return {str(name): _as_plain_data(item) for name, item in value.items()}
-    return list(map(_as_plain_data, value)) if isinstance(value, (list, tuple)) else value

@@ -164,3 +164,39 @@ def test_stored_real_trials_keep_their_scenarios(path):
 def test_a_real_manifest_names_the_values_with_which_it_ran():
     variants = Results(ROOT / "results/real/main-experiment").manifest()["spec"]["variants"]
     assert [it["settings"] for it in variants if it["policy"] == "etcd"] == [{"version": "3.4"}]
+
+
+def ask_to_resume(edit, engine="local"):
+    """Return why sweep.toml, after the function `edit` has changed it, cannot resume."""
+    raw = tomllib.loads(Path("sweep.toml").read_text())
+    edit({it["label"]: it for it in raw["variants"]})
+    wanted = build_sweep_manifest(sweep_from_dict(raw, "sweep"), engine, "")
+    return describe_why_sweep_cannot_resume(Path("defaults"), wanted)
+
+
+def state_in_manifest(label, **settings):
+    file = Path("defaults/manifest.json")
+    manifest = json.loads(file.read_text())
+    [variant] = [it for it in manifest["spec"]["variants"] if it["label"] == label]
+    variant["settings"] |= settings
+    file.write_text(json.dumps(manifest))
+
+
+@pytest.mark.parametrize(
+    ("label", "stated"), [("cassandra", {"past_reads": 1000}), ("etcd", {"version": "3.5"})]
+)
+def test_a_script_may_drop_a_value_whose_default_has_changed(capray, label, stated):
+    state_in_manifest(label, **stated)
+    assert ask_to_resume(lambda variants: None) == ""
+
+
+def test_a_script_may_not_drop_another_value(capray):
+    state_in_manifest("etcd", election_timeout="2s")
+    assert "election_timeout is 2s in the stored results" in ask_to_resume(lambda variants: None)
+
+
+def test_a_refusal_names_the_value_that_the_user_changed(capray):
+    reason = ask_to_resume(
+        lambda variants: variants["cassandra"].update(settings={"past_reads": 7})
+    )
+    assert "past_reads is 0 in the stored results and 7 in this run" in reason

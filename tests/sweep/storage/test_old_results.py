@@ -14,7 +14,7 @@ from support.recordings import OLD_RESULTS
 import capray
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.storage.old_sweeps import (
+from capray.sweep.storage.migration.resuming import (
     engine_of_unlogged_trials,
     keep_fixed_length_of_real_trials,
 )

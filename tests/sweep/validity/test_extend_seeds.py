@@ -15,7 +15,7 @@ from capray.sweep.run import run_sweep
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row, scenario_toml
-from capray.sweep.storage.old_sweeps import keep_stored_fixed_seed_count
+from capray.sweep.storage.migration.resuming import keep_stored_fixed_seed_count
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}

@@ -43,7 +43,7 @@ from capray.summaries.points.plot_series import Estimate
 from capray.sweep.results import Results
 from capray.sweep.specification.partition_side_sizes import side_sizes
 from capray.sweep.stats import paired_difference
-from capray.sweep.storage.migration import about_by_label
+from capray.sweep.storage.migration.manifests import about_by_label
 
 SCRIPT = "by_cluster_size"
 TITLE = "Successful writes during a partition, by cluster size"

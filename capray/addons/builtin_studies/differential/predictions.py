@@ -22,7 +22,7 @@ from capray.common.plain_data import Row
 from capray.errors import describe_error, invalid_value
 from capray.measures.readings import WRITE_OUTAGE, read
 from capray.scenario.scenario import Scenario
-from capray.sweep.storage.migration import verdict_line_of_today
+from capray.sweep.storage.migration.manifests import verdict_line_of_today
 
 VERDICTS = "verdicts.jsonl"
 

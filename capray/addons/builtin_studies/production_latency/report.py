@@ -8,7 +8,7 @@ from capray.common.theme import bracket_qualifier, format_duration, percent
 from capray.policies.display_names import spell_out_policy
 from capray.summaries.curves.sides import lacks_majority
 from capray.sweep.results import Results
-from capray.sweep.storage.migration import about_by_label
+from capray.sweep.storage.migration.manifests import about_by_label
 from capray.sweep.study_framework.measured_vs_published import group_by
 
 LEAST_REQUESTS = 30  # The answer gives no availability for fewer requests.

@@ -23,7 +23,7 @@ from capray.summaries.captions.unsettled_trials import (
 )
 from capray.summaries.points.applicability import has_few_requests, stale_reads_apply
 from capray.sweep.results import Results
-from capray.sweep.storage.migration import about_by_label
+from capray.sweep.storage.migration.manifests import about_by_label
 
 BASELINE = "No change"
 TABLES: dict[str, tuple[str, Callable[[float], str]]] = {

@@ -1,6 +1,6 @@
 """Resume and reproduce the sweeps that earlier releases planned or logged in another way.
 
-`migration.py` upgrades a stored manifest. The functions here adapt today's run to such a manifest.
+`manifests.py` upgrades a stored manifest. The functions here adapt today's run to such a manifest.
 """
 
 from collections.abc import Iterable
@@ -44,6 +44,17 @@ def keep_fixed_length_of_real_trials(sweep: Sweep, directory: Path) -> Sweep:
         if is_real(stored) and not stored["spec"].get("until_settled"):
             return replace(sweep, until_settled=False)
     return sweep
+
+
+def with_length_like(stored: Manifest, until_settled: bool) -> Manifest:
+    """Return a manifest to compare with a sweep that has this value of `Sweep.until_settled`.
+
+    The releases that stored no `models_revision` never extended a trial, and did not record whether
+    `after` was given. Such a manifest gets the sweep's value, and a rerun shows whether it matters.
+    """
+    if "models_revision" in stored or not until_settled:
+        return stored
+    return {**stored, "spec": {**stored["spec"], "until_settled": True}}
 
 
 def engine_of_unlogged_trials(manifest: Manifest) -> str:

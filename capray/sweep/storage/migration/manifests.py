@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from capray.measures.measure import renamed_metric
 from capray.scenario.faults import FLAPPING_US, Fault
-from capray.sweep.storage.old_defaults import with_old_defaults
+from capray.sweep.storage.migration.defaults import with_old_settings
 from capray.sweep.storage.stored_columns import current_column, from_stored
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def as_of_today(manifest: dict[str, Any], labels: Iterable[str] = ()) -> dict[st
     """Return a manifest in the form that this version writes. `labels` come from its first
     trials.
     """
-    manifest = with_old_defaults(_with_current_metric_names(manifest))
+    manifest = with_old_settings(_with_current_metric_names(manifest))
     spec = manifest["spec"]
     if any(len(grid.get("over") or ()) > 1 for grid in spec.get("grids") or ()):
         spec = {**spec, "grids": _named_as(spec["grids"], list(dict.fromkeys(labels)))}

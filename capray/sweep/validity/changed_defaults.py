@@ -1,0 +1,144 @@
+"""Tell the values that differ from the stored ones because of a new default from those that a user changed.
+
+Each value is judged by itself. A difference comes from a new default if the requested sweep takes
+that value from a default that has changed since the trials were stored. It does not matter whether the
+stored sweep stated its value, because a script may drop a line once the default suits it.
+"""
+
+import shlex
+import warnings
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+import msgspec
+
+from capray.errors import InputError, InputWarning
+from capray.scenario.scenario import Scenario
+from capray.scenario.transaction_clients import resolve_client_groups
+from capray.sweep.grid import (
+    Point,
+    Sweep,
+    build_trial_scenario,
+    points,
+    sweep_from_manifest,
+    trial_key,
+    with_defaults_of,
+)
+from capray.sweep.specification.comparable_spec import (
+    SpecDifference,
+    as_plain_data,
+    nested_differences,
+)
+from capray.sweep.storage.manifest import Manifest
+from capray.sweep.validity.script_corrections import is_script_correction
+
+PARTIAL_LINK = "A link without a latency now extends the link that it replaces."
+
+
+class PointChanges(NamedTuple):
+    """The values in which the trials of a point differ from the stored trials, by their cause."""
+
+    by_defaults: list[SpecDifference]
+    by_user: list[SpecDifference]
+
+
+class ChangedDefaults:
+    """Compares the points of the sweep `wanted` with those that the manifest `stored` describes."""
+
+    def __init__(self, stored: Manifest, wanted: Sweep) -> None:
+        self.manifest = stored
+        self.sweeps = sweep_from_manifest(stored), wanted, with_defaults_of(stored, wanted)
+        self.points = [{trial_key(it, 0): it for it in points(sweep)} for sweep in self.sweeps]
+
+    def compare(self, point: Point) -> PointChanges | None:
+        """Return the changes of a stored point, or None if the requested sweep lacks that point."""
+        if trial_key(point, 0) not in self.points[1]:
+            return None
+        stored, wanted = (self._values_of(side, point) for side in (0, 1))
+        former = wanted
+        with suppress(InputError):  # A new setting may contradict an old default.
+            former = self._values_of(2, point)
+        new_defaults = [it.path for it in nested_differences(former, wanted, "")]
+        changes = PointChanges([], [])
+        for change in nested_differences(stored, wanted, ""):
+            is_default = any(_overlap(change.path, path) for path in new_defaults)
+            is_default = is_default or is_script_correction(self.manifest, change)
+            (changes.by_defaults if is_default else changes.by_user).append(change)
+        return changes
+
+    def describe(self) -> list[str]:
+        """Return a line for each new default that changes one of the stored trials."""
+        lines = (
+            f"{point.variant.policy}: {rule}"
+            for point, changes in self._list_changed_points()
+            for rule in _describe_defaults(changes)
+        )
+        return list(dict.fromkeys(lines))
+
+    def describe_old_values(self) -> str:
+        """Say how to give the requested sweep the stored values again, or return "" if it has them."""
+        options, fields = {}, {}
+        for point, changes in self._list_changed_points():
+            stored = self._values_of(0, point)
+            for path, before, *_ in changes:
+                part, _, name = path.partition(".")
+                if part == "settings":
+                    value = stored[part].get(name := name.partition("[")[0])
+                    text = ",".join(map(str, value)) if isinstance(value, list) else before
+                    options[shlex.join(["--set", f"{name}={text}"])] = None
+                elif path == "workload.keys":
+                    options[f"--keys {before}"] = None
+                elif path.endswith("].shape"):
+                    options[shlex.join(["--partition", before])] = None
+                else:
+                    fields[f"{path} = {before}"] = None
+        steps = [f"add {' '.join(options)}"] if options else []
+        steps += [f"state {', '.join(fields)} in the sweep"] if fields else []
+        return " and ".join(steps)
+
+    def _list_changed_points(self) -> Iterable[tuple[Point, list[SpecDifference]]]:
+        for point in self.points[0].values():
+            if (changes := self.compare(point)) and changes.by_defaults:
+                yield point, changes.by_defaults
+
+    def _values_of(self, side: int, point: Point) -> dict[str, Any]:
+        sweep, own = self.sweeps[side], self.points[side][trial_key(point, 0)]
+        seed = sweep.first_seed + own.variant.seed_offset
+        with warnings.catch_warnings(action="ignore", category=InputWarning):
+            return {"first_seed": seed, **_list_values(build_trial_scenario(sweep, own, seed))}
+
+
+def describe_new_defaults(before: Scenario, now: Scenario) -> list[str]:
+    """Return a sentence for each value in which the two meanings of one scenario differ."""
+    return _describe_defaults(nested_differences(_list_values(before), _list_values(now), ""))
+
+
+def _list_values(scenario: Scenario) -> dict[str, Any]:
+    """Return all values of a scenario as plain data, including those that it takes from defaults."""
+    values: dict[str, Any] = as_plain_data(
+        msgspec.structs.asdict(scenario)
+        | {"settings": scenario.settings_with_defaults, "clients": resolve_client_groups(scenario)}
+    )
+    values["duration_us"] = values.pop("duration_us")  # A message names a changed fault first.
+    return values
+
+
+def _describe_defaults(changes: Iterable[SpecDifference]) -> list[str]:
+    sentences = (
+        PARTIAL_LINK
+        if path.startswith("link.")
+        else f"{path.removeprefix('settings.')} now defaults to {now} instead of {before}."
+        for path, before, now, _ in changes
+    )
+    return list(dict.fromkeys(sentences))
+
+
+def _overlap(first: str, second: str) -> bool:
+    """Return whether two paths name the same value, or one of them names a part of the other.
+
+    >>> _overlap("clients", "clients[0].rate"), _overlap("link.loss", "link.loss_burst")
+    (True, False)
+    """
+    short, long = sorted((first, second), key=len)
+    return long == short or long.startswith((f"{short}.", f"{short}["))
