@@ -57,6 +57,12 @@ def add_import_folder(folder: Path) -> None:
     )
 
 
+def list_added_import_folders() -> list[str]:
+    """Return the folders of `sys.path` that `add_import_folder` guards, for a worker to add too."""
+    finders = sys.path_importer_cache
+    return [it for it in sys.path if isinstance(finders.get(it), _FinderWithoutResults)]
+
+
 def find_untrusted_results(folder: Path) -> Path | None:
     """Return the results directory around `folder`, unless the user has allowed that folder's code."""
     folder = folder.resolve()

@@ -18,6 +18,8 @@ from contextlib import suppress
 from pathlib import Path
 
 WIPE = "\r\033[K"  # The escape code that erases a terminal's current line.
+# NumPy's linear algebra starts threads as soon as it is imported, unless these variables are set.
+ONE_THREAD = {"OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
 PROC = Path("/proc")
 CGROUPS = Path("/sys/fs/cgroup")
 # Each version of cgroups has its own names for the limit, the usage and the reclaimable file cache.
@@ -71,13 +73,8 @@ def free_bytes_in_cgroups() -> int:
     return min(_read_cgroup_free_bytes(), default=1 << 62)
 
 
-def most_pool_workers() -> int:
-    """Return the largest useful size of a `ProcessPoolExecutor`, which Windows limits to 61."""
-    return min(usable_cpus(), 61) if sys.platform == "win32" else usable_cpus()
-
-
 def may_fork() -> bool:
-    """Return whether capray may save time by running trials in forks of this process.
+    """Return whether Ray's workers may be forks of one process, which saves time and memory.
 
     That is so only on Linux. The system libraries of macOS can crash in a forked child, which is
     also why Python's `multiprocessing` does not fork there.

@@ -11,7 +11,6 @@ import json
 import sys
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -20,7 +19,7 @@ from msgspec.structs import asdict
 from capray.common.addon_hooks import AddonHook
 from capray.common.atomic_write import clear_links, make_generated_folder, replace_generated_file
 from capray.common.plain_data import Row
-from capray.errors import InputError, invalid_value, warn_input
+from capray.errors import InputError, TrialsFailed, invalid_value, warn_input
 from capray.explaining.trial.fault_caveats import (
     describe_lasting_effects,
     extract_fault_details,
@@ -28,12 +27,12 @@ from capray.explaining.trial.fault_caveats import (
 )
 from capray.explaining.trial.placements import placement_notes
 from capray.policies.display_names import database_name
+from capray.ray_actors.engines.process_pool import ProcessPool
 from capray.record.record import Record
 from capray.record.stored_records import is_real, load_record
 from capray.reports.pages.custom_figures import load_custom_figures
 from capray.reports.pages.html import LESSON
 from capray.reports.pages.run_page import write_run
-from capray.reports.parallel_replays import replay_in_parallel
 from capray.reports.study_page import write_study_report
 from capray.scenario.scenario import Scenario
 from capray.summaries.curves.axes import arrange_trials
@@ -41,8 +40,9 @@ from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import variant_display_names
 from capray.sweep.results import LazyRows, Results, repair_tables, require_coordinate_columns
+from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
 from capray.sweep.running.trial_replay import replay, scenario_of_row
-from capray.sweep.running.trial_rows import message_trace_window
+from capray.sweep.running.trial_rows import message_trace_window, simulate_with_trace
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import results_directory
 from capray.sweep.study_framework.measured_vs_published import as_csv
@@ -57,6 +57,8 @@ ResultsLike = str | Path | Results | LazyRows
 WHY = "why.json"  # the findings of `capray why`, stored with a single trial
 PLOT = "plot"  # the name under which the figure of a script's plot.html is exported
 FEW = 16  # the most configurations for which a study's report shows individual trials
+PARALLEL_REPLAY_S = 1.0  # Replays that need less CPU time would not repay the start of workers.
+MOST_REPLAYS_AT_ONCE = 8  # This limits the memory, because each worker holds a whole trial.
 # The file names of a sweep's exported figures, by each figure's key in the report.
 FIGURE_FILE_NAMES = {
     "allowed": "availability-bound",
@@ -130,18 +132,17 @@ def distance_from_featured(
 
 
 def _replay_ahead(manifest: Manifest, rows: list[Row]) -> dict[str, Record]:
-    """Simulate the trials of `rows` again in parallel, to fill the report's cache of records.
+    """Simulate the trials of `rows` again on all CPU cores, and return their records by digest.
 
-    Returns each trial's record, keyed by the record's hash. A trial is missing from the result if
-    its replay raised an error or could not run in parallel. The caller must then replay that trial
-    itself.
+    The caller must replay the trials that the result lacks, and so sees any error.
     """
-    replays = {}
-    for row in rows:
-        with suppress(InputError):  # The caller replays such a trial again and reports the error.
-            scenario_of_row(manifest, row)  # This imports the policy once, and not in every child.
-            replays[row["record"]] = partial(_traced, manifest, row)
-    return replay_in_parallel(replays)
+    records = {}
+    if sum(estimate_cpu_s_from_counts(row) or 0 for row in rows) > PARALLEL_REPLAY_S:
+        with suppress(InputError, TrialsFailed), ProcessPool(MOST_REPLAYS_AT_ONCE) as pool:
+            calls = [(scenario_of_row(manifest, row), row["seed"]) for row in rows]
+            for _, record in pool.run(simulate_with_trace, calls):
+                records[record.digest()] = record
+    return records
 
 
 def _traced(manifest: Manifest, row: Row) -> Record:

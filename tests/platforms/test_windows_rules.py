@@ -1,7 +1,6 @@
 """The adaptations to Windows that can be tested without Wine, or that Wine's tests cannot reach."""
 
 import io
-import os
 import sys
 from types import SimpleNamespace
 
@@ -40,12 +39,6 @@ def test_the_progress_line_is_erased_without_escape_codes(console, request, monk
 def test_a_command_is_not_continued_with_a_backslash(windows):
     command = "capray run --policy redis --for 60s"
     assert wrap_line(command, 30) == [command]
-
-
-def test_a_process_pool_stays_within_the_limit_of_windows(windows, monkeypatch):
-    monkeypatch.setattr(os, "cpu_count", lambda: 128)
-    monkeypatch.setattr(this_machine, "_read_cpu_quotas", list)
-    assert this_machine.most_pool_workers() == 61
 
 
 @pytest.mark.parametrize("path", [r"C:\new\table.csv", r"\\server\share"])

@@ -1,4 +1,4 @@
-"""Send a user's own classes and functions to Ray workers that cannot import them.
+"""Send a user's own classes and functions to workers that cannot import them.
 
 Pickle refers to a class by its module and name, which fails for a policy that is defined in a
 notebook or in a script. This module pickles such code by value, together with all the user's code
@@ -14,6 +14,7 @@ from annotationlib import Format, get_annotations
 from collections.abc import Mapping
 from functools import cache, lru_cache, partial
 from io import BytesIO
+from threading import RLock
 from types import FunctionType
 from typing import Any, Final, TypeAliasType, get_type_hints
 
@@ -33,6 +34,7 @@ FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a 
     "default_factory": "default_factory",
 }
 _pickles_by_definition: dict[Any, bytes] = {}
+_pickling = RLock()  # The threads of a process pool pickle too, and cloudpickle's state is global.
 _delivery = Delivery()  # What the workers had when those pickles were made.
 _noted_obstacles: set[str] = set()
 _versions: dict[object, object] = {}  # Each definition's latest pickle, and each file's content.
@@ -44,13 +46,14 @@ def pickle_user_definition(one: Any) -> bytes:
 
     Raises InputError if the class or function refers to something that cannot be pickled.
     """
-    if one not in _pickles_by_definition:
-        own = is_user_module(sys.modules.get(one.__module__))
-        if own:
-            discard_outdated_pickles()
-        _pickles_by_definition[one] = _pickle_by_value(one) if own else b""
-        _note_version(one, _pickles_by_definition[one])
-    return _pickles_by_definition[one]
+    with _pickling:
+        if (pickled := _pickles_by_definition.get(one)) is None:
+            own = is_user_module(sys.modules.get(one.__module__))
+            if own:
+                discard_outdated_pickles()
+            pickled = _pickles_by_definition[one] = _pickle_by_value(one) if own else b""
+            _note_version(one, pickled)
+        return pickled
 
 
 def discard_pickles() -> None:

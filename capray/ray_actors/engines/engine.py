@@ -35,10 +35,12 @@ from capray.ray_actors.jobs.trial_jobs import (
     Then,
     as_jobs,
     run_local,
+    run_trial_catching_failure,
 )
 from capray.simulation.trial_size import estimate_memory_bytes, require_memory_for_trial
 
 if TYPE_CHECKING:
+    from capray.ray_actors.engines.process_pool import ProcessPool
     from capray.ray_actors.fleet.fleets import Fleets
 
 ENGINES = ("mixed", "actors", "tasks", "local")
@@ -181,6 +183,7 @@ class Engine:
         self.where = where
         self.title = title
         self.fleets: Fleets | None = None
+        self.pool: ProcessPool | None = None
         self.session = RaySession(where.address, where.dashboard, show_status)
         self.mixed = MixedEngine(
             self.session, self._get_fleets, where.on_actors, where.nodes_per_actor, where.in_flight
@@ -208,6 +211,8 @@ class Engine:
         if self.fleets is not None:
             steps.callback(self.fleets.close)
         steps.callback(self.session.stop_runs)
+        if self.pool is not None:
+            steps.callback(self.pool.close)
         steps.__exit__(*cast("tuple[Any, Any, Any]", exception or (None, None, None)))
 
     def run(self, jobs: Sequence[JobTuple], then: Then | None = None) -> Iterator[JobResult]:
@@ -226,18 +231,18 @@ class Engine:
         return require_each_job_once(listed, results)
 
     def run_on_all_cores(self, jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
-        """Run jobs like `run`, except that the engine `local` uses one process for each CPU core.
-
-        Jobs that cannot be pickled run in this process. Raises TrialsFailed if a worker dies.
-        """
+        """Run jobs like `run`, except that the engine `local` uses a `ProcessPool`."""
         if self.where.engine != "local":
             return self.run(jobs, then)
-        from capray.ray_actors.engines.process_pool import can_send_to_workers, run_in_process_pool
+        from capray.ray_actors.engines.process_pool import (
+            ProcessPool,  # A browser has no use for it.
+        )
 
-        if not can_send_to_workers(jobs, then):
-            return self.run(jobs, then)
+        self.pool = self.pool or ProcessPool()
         self._require_local_memory(as_jobs(jobs))
-        return run_in_process_pool(jobs, then)
+        calls = [(scenario, seed, then) for _, scenario, seed in jobs]
+        outcomes = self.pool.run(run_trial_catching_failure, calls)
+        return (JobResult(jobs[number][0], outcome) for number, outcome in outcomes)
 
     def choose_jobs_to_repeat_on_actors(
         self, jobs: list[Job], first_seed: int | None = None

@@ -19,6 +19,7 @@ from capray.record.stored_records import (
     real_columns,
 )
 from capray.scenario.scenario import Scenario
+from capray.simulation.trial import simulate
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -72,18 +73,20 @@ def message_trace_window(scenario: Scenario) -> tuple[int, int]:
     return max(0, at - TRACED_US[0]), at + TRACED_US[1]
 
 
-def run_one_trial(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
-    """Simulate one trial of a sweep in this process, and return its row and its record.
-
-    The record includes the messages around the start of the first fault. Exceptions from the policy
-    propagate.
-    """
-    from capray.simulation.trial import simulate
-
-    scenario = build_trial_scenario(sweep, point, seed)
-    record = simulate(
+def simulate_with_trace(scenario: Scenario, seed: int) -> Record:
+    """Simulate a trial whose record includes the messages around the start of the first fault."""
+    return simulate(
         msgspec.structs.replace(scenario, trace_us=message_trace_window(scenario)), seed
     )
+
+
+def run_one_trial(sweep: Sweep, point: Point, seed: int) -> tuple[Row, Record]:
+    """Simulate one trial of a sweep in this process, and return its row and its traced record.
+
+    Exceptions from the policy propagate.
+    """
+    scenario = build_trial_scenario(sweep, point, seed)
+    record = simulate_with_trace(scenario, seed)
     place = coordinates(sweep, point, scenario, seed)
     return {**place, **make_row_builder(sweep)(scenario, record)}, record
 

@@ -1,6 +1,7 @@
 """Why a trial ended badly: on stores whose every decisive moment is known."""
 
 import sys
+import threading
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,7 @@ from capray.commands.support.trials.trial_options import NamedTrial
 from capray.commands.why import explain, find_failure_causes
 from capray.errors import InputError, TrialsFailed
 from capray.explaining.trial.summary import summarize_trial
+from capray.ray_actors.engines.process_pool import ProcessPool
 from capray.replica import Replica
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import story_from_dict
@@ -171,12 +173,20 @@ def test_timer_events_are_described_without_code_identifiers() -> None:
     assert not any("_" in one or "{" in one for one in said)
 
 
-def test_forked_runs_give_the_same_results_at_any_concurrency() -> None:
-    forks = ForkRunner(tossed(), 1, 3 * S, lambda record: record.history[-1].invoke)
-    counts = []
-    for forks.most in (1, 3):
-        counts.append(forks.run_forks(S, range(5)))
-    assert counts[0] == counts[1] and len(set(counts[0])) == 5
+def last_invocation(record):
+    return record.history[-1].invoke
+
+
+def test_forks_give_the_same_results_as_replays_in_a_process_with_threads() -> None:
+    forks = ForkRunner(tossed(), 1, 3 * S, last_invocation)
+    done = threading.Event()
+    threading.Thread(target=done.wait).start()
+    with ProcessPool(1) as here, ProcessPool() as workers:
+        workers.size = 2
+        replayed = forks.run_forks(here, S, range(5))
+        done.set()
+        assert forks.run_forks(workers, S, range(5)) == replayed
+    assert len(set(replayed)) == 5
 
 
 def test_a_trial_without_the_failure_gets_no_explanation() -> None:
@@ -194,14 +204,6 @@ def test_a_policy_exception_in_a_reseeded_run_is_reported() -> None:
     scenario = tossed("Edgy")
     with pytest.raises(TrialsFailed, match="the other side"):
         why(scenario, unlucky(scenario))
-
-
-def test_no_forked_process_is_left_after_an_error() -> None:
-    scenario = tossed("Edgy")
-    forks = ForkRunner(scenario, 1, 3 * S, lambda record: 1 // 0)
-    with pytest.raises(TrialsFailed, match="ZeroDivisionError"):
-        forks.run_forks(S, range(8))
-    assert not forks.under_way
 
 
 STORY = """

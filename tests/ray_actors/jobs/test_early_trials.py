@@ -1,19 +1,26 @@
 """Trials that run while Ray starts: the same rows, whatever becomes of the children that run them."""
 
-import multiprocessing
 import os
-import sys
 import time
 from typing import Any
 
+import psutil
 import pytest
 
-from capray.ray_actors.jobs.early_trials import CHILD_NICENESS, run_while_ray_starts
+from capray.ray_actors.engines.process_pool import WORKER_PROGRAM
+from capray.ray_actors.jobs.early_trials import WORKER_NICENESS, run_while_ray_starts
 from capray.ray_actors.jobs.trial_jobs import Job, run_local
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario, from_dict
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="children are forked on Linux only")
+
+@pytest.fixture(autouse=True)
+def two_cpus(monkeypatch):
+    monkeypatch.setattr("capray.ray_actors.engines.process_pool.usable_cpus", lambda: 2)
+
+
+def workers() -> list[psutil.Process]:
+    return [it for it in psutil.Process().children() if WORKER_PROGRAM in it.cmdline()]
 
 
 def jobs(count: int = 12) -> list[Job]:
@@ -47,12 +54,12 @@ def test_the_children_have_a_low_priority_only_while_ray_starts() -> None:
     while_starting = set()
 
     def start() -> None:
-        for child in multiprocessing.active_children():
+        for child in workers():
             while_starting.add(os.getpriority(os.PRIO_PROCESS, child.pid))
 
     first, *_ = run_while_ray_starts(jobs(1000), lambda *_: os.nice(0), start)
     assert first.outcome == os.nice(0)
-    assert min(19, os.nice(0) + CHILD_NICENESS) in while_starting
+    assert min(19, os.nice(0) + WORKER_NICENESS) in while_starting
 
 
 def test_no_child_process_survives_a_failed_ray_startup() -> None:
@@ -61,7 +68,7 @@ def test_no_child_process_survives_a_failed_ray_startup() -> None:
 
     with pytest.raises(KeyError):
         list(run_while_ray_starts(jobs(1000), digest, fails))
-    assert not multiprocessing.active_children()
+    assert not workers()
 
 
 def test_no_trials_run_during_ray_startup_if_full_records_are_requested() -> None:

@@ -23,7 +23,6 @@ from capray.addons.configs.table_of_faults.usual_faults import (
 from capray.common.theme import format_duration
 from capray.errors import InputWarning, TrialsFailed
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.scenario.scenario import from_dict
 
 SECOND_US = 1_000_000
@@ -64,7 +63,7 @@ def simulate(monkeypatch):
     monkeypatch.setattr(
         "capray.addons.configs.table_of_faults.fault_table.seed_count", lambda nodes: 1
     )
-    monkeypatch.setattr("capray.ray_actors.engines.process_pool.run_in_process_pool", run_local)
+    monkeypatch.setattr("capray.ray_actors.engines.process_pool.usable_cpus", lambda: 1)
     monkeypatch.setattr("capray.addons.configs.table_of_faults.usual_faults.AFTER_DETECTION_US", 0)
 
     def build(

@@ -19,7 +19,6 @@ from capray.addons.configs.table_of_faults.fault_trials import measure_fault_tri
 from capray.addons.configs.table_of_faults.usual_faults import site_faults, usual_faults
 from capray.errors import InputError
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.ray_actors.jobs.trial_jobs import run_local
 from capray.scenario.scenario import Scenario, from_dict
 
 LAYOUTS = 10 if os.environ.get("CAPRAY_FULL") else 1
@@ -48,7 +47,7 @@ ANY_FAILOVER = [parse_constraint("write_outage<=1h")]
 @pytest.fixture
 def simulate(monkeypatch):
     """Return a function that builds the rows with the given endings, from faults of 20 s."""
-    monkeypatch.setattr("capray.ray_actors.engines.process_pool.run_in_process_pool", run_local)
+    monkeypatch.setattr("capray.ray_actors.engines.process_pool.usable_cpus", lambda: 1)
     monkeypatch.setattr("capray.addons.configs.table_of_faults.usual_faults.START_US", 4_000_000)
     monkeypatch.setattr(
         "capray.addons.configs.table_of_faults.usual_faults.fault_length_us", lambda _: 20_000_000
