@@ -6,6 +6,7 @@ from support.record_builders import S, measure_history, partition_window, write
 
 from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
+from capray.measures.readings import Kind, read
 from capray.measures.story_expectations import MeasuredRecord, judge
 
 CUT = [partition_window(10 * S, 20 * S, (0,), (1, 2))]
@@ -34,6 +35,29 @@ def test_the_wait_for_the_next_request_is_no_recovery_time(requests, seconds):
     row = measure_history(writes(*requests), CUT, 3)
     assert row["recovery_first_write_us"] == round(seconds * S)
     assert row["first_write_us"] == round(seconds * S)
+
+
+@pytest.mark.parametrize(("last_s", "kind"), [(22, Kind.UNKNOWN), (41, Kind.NEVER_ENDED)])
+def test_a_node_that_was_not_asked_again_has_not_failed_to_recover(last_s, kind):
+    failures = [write(10 + at, 0, at * S, None) for at in (21, last_s)]
+    row = measure_history([*writes((23, 0.01), (60, 0.01)), *failures], CUT, 3)
+    assert row.get("recovery_unresolved_write", False) is (kind is Kind.UNKNOWN)
+    for column in ("recovery_first_write_us", "recovery_last_us"):
+        assert read(row, column).kind is kind
+    limit = parse_constraint("recovery_first_write<=30s")
+    assert limit.is_violated_by(row) is (kind is Kind.NEVER_ENDED)
+    assert ("no further write" in limit.why_unknown(row)) is (kind is Kind.UNKNOWN)
+
+
+@pytest.mark.parametrize(("level", "is_of_shard"), [("ONE", True), ("ALL", False)])
+def test_an_outage_of_the_keys_beyond_a_partition_is_marked(level, is_of_shard):
+    settings = {"write_consistency": level, "replication_factor": 1 if is_of_shard else 3}
+    scenario = {"policy": "cassandra", "nodes": 3, "settings": settings, "duration": "6s"}
+    scenario["faults"] = [{"shape": "0|1,2", "at": "1s", "for": "4s"}]
+    row = measure(simulate(scenario | {"workload": {"rate": 10, "keys": 12}}))
+    assert row["write_outage"] > 3 * S
+    assert (row["availability_during_majority_write"] > 0.3) is is_of_shard
+    assert row.get("outage_of_shard_write", False) is is_of_shard
 
 
 @pytest.mark.parametrize(

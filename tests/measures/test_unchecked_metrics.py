@@ -52,7 +52,7 @@ EXAMPLES = {
     "measures/service/test_latency_regions.py": "region_latency",
     "measures/service/test_members_measured.py": "moved_bytes catch_up_time no_quorum failures_tolerated",
     "measures/service/test_outages_of_random_groups.py": "outage_lower_bound",
-    "measures/test_idle_clients.py": "outage_unresolved",
+    "measures/test_idle_clients.py": "outage_unresolved outage_of_shard recovery_unresolved",
     "measures/test_loss_since_start.py": "loss_reaches_start",
     "summaries/sweep_summary/test_never_worked.py": "never_worked",
     "policies/common/test_policy_transactions.py": "isolation nobody_on_call transfers_lost",

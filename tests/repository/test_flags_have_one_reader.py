@@ -13,6 +13,7 @@ from capray.measures.measure import MEASURES
 
 FLAGS = (
     *("_censored", "outage_unresolved", "outage_lower_bound", "_is_lower_bound"),
+    *("outage_of_shard", "recovery_unresolved"),
     *("unsettled_loss", "unsettled_outage", "unchecked_writes", "unavailable_writes"),
 )
 FLAG = re.compile(rf"\w*({'|'.join(FLAGS)})\w*\$?")

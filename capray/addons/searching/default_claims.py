@@ -136,6 +136,11 @@ class Promises:
         return self.guarantees.survives_minority_loss and not is_given_up
 
 
+def promises_linearizability(scenario: Scenario) -> bool:
+    """Return whether a scenario's policy, with its settings, is linearizable under its faults."""
+    return "linearizable" in Promises(scenario.policy_class, scenario.settings).of(scenario)
+
+
 def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:
     """Return the claims for a workload of transactions (PostgreSQL 15 manual, section 13.2).
 

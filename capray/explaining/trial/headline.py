@@ -12,7 +12,11 @@ from capray.explaining.trial.faults import (
     describe_unfinished_restart,
     fault_wording,
 )
-from capray.explaining.trial.outage import describe_writes_on_both_sides, format_outage
+from capray.explaining.trial.outage import (
+    describe_no_recovery,
+    describe_writes_on_both_sides,
+    format_outage,
+)
 from capray.explaining.trial.request_tallies import OutcomeRow, tally_requests
 from capray.explaining.trial.story_formatting import is_partial
 from capray.explaining.trial.summary import NONE, WELL, TrialSummary
@@ -22,7 +26,15 @@ from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import trial_data_of
-from capray.measures.readings import IN_SENTENCE, Doubt, Kind, is_unsettled, mark_bound, read
+from capray.measures.readings import (
+    IN_SENTENCE,
+    Doubt,
+    Kind,
+    is_unsettled,
+    mark_bound,
+    read,
+    read_last_failure_us,
+)
 from capray.measures.service import never_worked
 from capray.measures.service.settling import describe_unsettled
 from capray.record.record import FaultWindow, Record
@@ -264,7 +276,8 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
         failure = f"a node served no {' or '.join(kinds)}"
         if record.visitors:
             failure = f"some clients had no successful {' or '.join(kinds)} on a shard"
-        yield "Recovery", f"never recovered: {failure} after {event}"
+        outcome = describe_no_recovery(read_last_failure_us(measurement))
+        yield "Recovery", f"{outcome}: {failure} after {event}"
     delay_us = measurement.get("convergence_us")
     if read(measurement, "convergence_us").never_ended:
         yield "Convergence", "never converged: the replicas still differed when the workload ended"

@@ -48,6 +48,9 @@ outage_upper_bound_node: The longest time in which one node on the serving side 
 outage_unresolved: True if the requests were too sparse to tell the length of the longest write
     outage (`_write`) or read outage (`_read`), whose value is then only an upper bound. It is null
     if the outage is null.
+outage_of_shard: True if the longest write outage (`_write`) or read outage (`_read`) is that of one
+    shard, such as the keys with the same replicas or a topic partition. Other keys were then served
+    before it ended. Other trials lack the column.
 outage_lower_bound: The longest write outage (`_write`) or read outage (`_read`) that failed and
     waiting requests prove, in microseconds. Only trials with named clients have these columns. It
     is null if the outage is null.
@@ -59,6 +62,9 @@ recovery_first: The time from the end of the last fault until every node's own c
     named client on each shard, has had a new request served, in microseconds. If that
     request succeeded without waiting, the idle time before the client sent it is subtracted. It is
     null if a fault never ends or some clients do not recover during the trial.
+recovery_unresolved: True if some clients had no successful write (`_write`) or read (`_read`) after
+    the last fault, but sent none in the second half of the remaining workload. Whether they
+    recovered is then unknown. Other trials lack the column.
 recovery_last: The time from the end of the last fault to the scheduled start of the last
     unsuccessful request, in microseconds. It is 0 if all later requests succeed, and null if a
     fault never ends or no request follows.
@@ -80,7 +86,7 @@ from capray.measures.inputs.request_waits import prompt_latency_us
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outage_resolution import count_requests_to_resolve
 from capray.measures.service.outages import OutageFinder
-from capray.measures.service.recovery import recovery_times_us
+from capray.measures.service.recovery import find_recovery
 from capray.record.record import Operation, Timeouts
 
 DEFINITIONS = definitions_from_docstring(
@@ -217,6 +223,14 @@ DEFINITIONS = definitions_from_docstring(
         columns=("outage_unresolved_{kind}",),
     ),
     Definition(
+        "outage_of_shard",
+        "H",
+        worse="neither",
+        since="2027-01-08",
+        line="{kind} outage concerns only some keys",
+        columns=("outage_of_shard_{kind}",),
+    ),
+    Definition(
         "outage_lower_bound",
         "H",
         worse="higher",
@@ -244,6 +258,14 @@ DEFINITIONS = definitions_from_docstring(
         title="recovery time",
         never="never recovered",
         starts_at_heal=True,
+    ),
+    Definition(
+        "recovery_unresolved",
+        "H",
+        worse="neither",
+        since="2027-01-08",
+        line="recovery of {kind}s is unknown",
+        columns=("recovery_unresolved_{kind}",),
     ),
     Definition(
         "recovery_last",
@@ -544,6 +566,8 @@ def failover_columns(
         row[f"{kind}_outage_us"] = outage and outage.length_us
         row[f"{kind}_outage_censored"] = outage and not outage.ended
         row[f"outage_unresolved_{kind}"] = outage and outage.is_unresolved
+        if outage and outage.shard is not None and not outage.is_idle:
+            row[f"outage_of_shard_{kind}"] = True
         if outages.units.clients:
             row[f"outage_lower_bound_{kind}_us"] = outage and outage.proven_us
             row[f"requests_to_resolve_{kind}"] = outage and count_requests_to_resolve(outages, kind)
@@ -572,11 +596,11 @@ def recovery_columns(
     units = RequestUnits(seen or TrialData(ops, calendar))
     for kind in KINDS[1:]:
         if (later & ops.of[kind]).any():
-            times = list(recovery_times_us(units, kind, heal, prompt_latency_us(ops, kind)))
-            known = [time_us for time_us in times if time_us is not None]
-            censored = len(known) < len(times)
-            row[f"recovery_first_{kind}_us"] = None if censored else max(known)
-            row[f"recovery_first_{kind}_censored"] = censored
+            recovery = find_recovery(units, kind, heal, prompt_latency_us(ops, kind))
+            row[f"recovery_first_{kind}_us"] = recovery.time_us
+            row[f"recovery_first_{kind}_censored"] = recovery.time_us is None
+            if recovery.is_unresolved:
+                row[f"recovery_unresolved_{kind}"] = True
     if (later & ops.of[""]).any():
         bad = ops.due[later & ops.of[""] & ~ops.ok]
         row["recovery_last_us"] = max(0, int(bad.max(initial=heal)) - heal)

@@ -77,7 +77,7 @@ DRAWN_FROM = (  # the columns that are kept in memory, besides those of `expand_
     ),
     *("never_worked_read", "never_worked_write", "waited_for_heal", "waited_for_heal_minority"),
     "unsettled_remedy",
-    *("recovery_first_read_us", "recovery_first_write_us"),
+    *("recovery_first_read_us", "recovery_first_write_us", "recovery_last_us"),
     *("stale_reads_after_largest", "stale_reads_after_majority", "stale_reads_after_minority"),
     *CONDITION_COLUMNS,
     *TESTED_COLUMNS,

@@ -17,7 +17,7 @@ from capray.common.theme import (
 )
 from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
 from capray.measures.measure import definition_of, phase_of
-from capray.measures.readings import read, times_an_event
+from capray.measures.readings import is_of_some_keys, read, times_an_event
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.voters import describe_voters
 from capray.summaries.points.metric_titles import join_titles, title_of, uncapitalize
@@ -33,6 +33,7 @@ from capray.sweep.specification.partition_side_sizes import describe_zones, puts
 
 MOST_NAMED = 2  # More configurations than this are only counted.
 MOST_SPLITS = 6  # Of more splits than this, only the first and the last are given.
+SOME_KEYS = "some keys"
 NOUNS = {  # The metrics whose titles do not fit into a sentence.
     "lost_write_time": "The RPO",
     "linearizable": "Linearizability",
@@ -244,6 +245,18 @@ def _describe_convergence(rows: Sequence[Row]) -> str:
         return f"{text} by the end."
     span = " to ".join(dict.fromkeys(map(format_duration, (times_us[0], times_us[-1]))))
     return f"{text} when the observation ended, {span} after the last fault healed."
+
+
+def describe_outages_of_some_keys(rows: Sequence[Row], columns: Iterable[str]) -> str:
+    """Return a sentence on the trials whose outage in one of `columns` spared other keys, or ""."""
+    columns = list(columns)
+    some = [row for row in rows if any(is_of_some_keys(row, column) for column in columns)]
+    if not some:
+        return ""
+    return (
+        f"In {_name_trials(some, rows)}, the outage concerns only {SOME_KEYS}. It is that of the "
+        "worst shard, and requests for other keys succeeded before it ended."
+    )
 
 
 def _describe_notes(rows: Sequence[Row]) -> tuple[str, ...]:

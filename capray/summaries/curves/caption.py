@@ -12,7 +12,7 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.readings import GROWTH_MARK, UPPER_BOUND_MARK, Kind, explain_bounds
 from capray.policies.profiles import registered_profile
-from capray.summaries.captions.conditions import describe_conditions
+from capray.summaries.captions.conditions import describe_conditions, describe_outages_of_some_keys
 from capray.summaries.captions.unsettled_trials import (
     describe_unsettled_trials,
     may_hide_first_loss,
@@ -30,7 +30,11 @@ from capray.summaries.points.plot_series import (
     names_by_label,
     read_point,
 )
-from capray.sweep.notes.anomalous_trials import HiddenTrials, find_hidden_trials
+from capray.sweep.notes.anomalous_trials import (
+    anomalies_of,
+    find_hidden_trials,
+    list_configurations_with,
+)
 from capray.sweep.notes.never_worked_text import describe_failed_sweep
 
 if TYPE_CHECKING:
@@ -110,13 +114,16 @@ def describe_curves(
     if CONVERGENCE in columns and (unknown := count_missing(rows, CONVERGENCE).omitted):
         trials = f"{unknown:,} of {format_count(len(rows), 'trial')}"
         missing.append(f"{title_of(CONVERGENCE)}: {trials} had no value.")
-    missing += [conditions.convergence, *conditions.notes]
+    missing += [
+        conditions.convergence,
+        describe_outages_of_some_keys(rows, columns),
+        *conditions.notes,
+    ]
     readings = (read_point(point, column) for point in points for column in columns)
     unsettled = [
         *map(with_arrows, explain_bounds(readings)),
         describe_unsettled_trials(rows, with_example=False) if may_hide_first_loss(rows) else "",
     ]
-
     first_scenario, differences = _compare_scenarios(axes, conditions.partition)
 
     def assemble(
@@ -137,16 +144,14 @@ def describe_curves(
         sentences = failure, source, *scenario, seeds, *missing, *anomalies, *unsettled
         return list(filter(None, sentences))
 
-    hidden = of_drawn_lines = _find_unplotted_anomalies(rows, omitted, columns)
+    anomalies = _describe_unplotted_anomalies(rows, omitted, columns)
     drawn_labels = set(map(line_label, rows))
     further_points = [row for row in omitted if line_label(row) in drawn_labels]
-    if len(further_points) < len(omitted):
-        of_drawn_lines = _find_unplotted_anomalies(rows, further_points, columns)
-    anomalies = [*hidden.findings, hidden.counts]
+    unnoticed = _describe_unplotted_anomalies(rows, further_points, columns, is_brief=True)
     return CurvesCaption(
         assemble(_describe_source(manifest, rows, "trials"), anomalies),
         assemble(_describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
-        assemble(_warn_of_busy_machine(rows), of_drawn_lines.findings, is_brief=True),
+        assemble(_warn_of_busy_machine(rows), unnoticed, is_brief=True),
     )
 
 
@@ -168,10 +173,14 @@ def _describe_faults(rows: Sequence[Row]) -> str:
     return "The trials also contain other faults." if first or others else ""
 
 
-def _find_unplotted_anomalies(
-    drawn: Sequence[Row], omitted: Sequence[Row], columns: Sequence[str]
-) -> HiddenTrials:
-    """Return the counts and descriptions of the anomalies that the figure does not show.
+def _describe_unplotted_anomalies(
+    drawn: Sequence[Row], omitted: Sequence[Row], columns: Sequence[str], is_brief: bool = False
+) -> list[str]:
+    """Return a sentence for each kind of anomaly that the figure does not show in some trial.
+
+    The sentence lists all configurations with that anomaly, including those whose panels show it,
+    because a reader takes the others for flawless. With `is_brief`, a kind is left out if the
+    figure shows that kind or a worse one for each of these configurations.
 
     `drawn` holds the plotted trials and `omitted` the others. All anomalies of omitted trials are
     hidden. An anomaly of a plotted trial is hidden if none of the plotted metrics (`columns`)
@@ -185,7 +194,7 @@ def _find_unplotted_anomalies(
     drawn_ids = set(map(id, drawn))
     kinds = {column: anomaly_kind_of(column) for column in columns}
 
-    def is_shown(row: Row, anomaly: Anomaly) -> bool:
+    def is_plotted(row: Row, anomaly: Anomaly) -> bool:
         signs = {anomaly}
         if anomaly.is_of_reads or anomaly is Anomaly.DISCARDED_WRITES:
             signs |= {Anomaly.LOST_WRITES, Anomaly.STALE_READS}
@@ -195,11 +204,22 @@ def _find_unplotted_anomalies(
             any(evidence) or (is_counted and row[LINEARIZABLE_TRIALS] is False)
         )
 
+    shown = set()
+    if RESULT in rows[0]:
+        shown = {(row["label"], kind) for row in drawn for kind in Anomaly if is_plotted(row, kind)}
+
+    def is_shown(row: Row, kind: Anomaly) -> bool:
+        return (row["label"], kind) in shown or is_plotted(row, kind)
+
     names = names_by_label(rows)
-    if RESULT not in rows[0]:
-        return find_hidden_trials(rows, names, is_shown)
-    shown = {(row["label"], kind) for row in drawn for kind in Anomaly if is_shown(row, kind)}
-    return find_hidden_trials(rows, names, lambda row, kind: (row["label"], kind) in shown)
+    unnoticed = find_hidden_trials(rows, names, is_shown).by_label
+    hidden = {kind for row in rows for kind in anomalies_of(row) if not is_shown(row, kind)}
+    sentences = []
+    for kind in filter(hidden.__contains__, Anomaly):
+        first = [label for label, own in unnoticed.items() if kind in own]
+        if first or not is_brief:
+            sentences.append(list_configurations_with(kind, rows, names, first))
+    return sentences
 
 
 def _compare_scenarios(

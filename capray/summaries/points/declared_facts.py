@@ -1,9 +1,14 @@
 """Read the facts about a configuration that its sweep declares, and that result rows lack."""
 
+from collections.abc import Sequence
+
+from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.measures.directions import DECLARATION_SUFFIX
+from capray.measures.findings import is_linearizable
 from capray.policies import POLICIES
+from capray.scenario.scenario import Scenario
 from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.specification.nine_database_sweep import has_built_in_points
@@ -59,11 +64,30 @@ def count_log_leaders(manifest: Manifest | None, row: Row) -> int:
     This applies to built-in policies in which each key is a log, such as Kafka. The first replica
     of each key is its leader. Return 0 for other policies, or if the scenario is unknown.
     """
-    is_log = row.get("consumer_lag_us") is not None and row.get("policy") in POLICIES
-    if not (is_log and manifest and manifest.get("kind") == "sweep"):
-        return 0
-    try:
-        scenario = scenario_of_row(manifest, row)
-    except InputError:  # Another version of capray may have stored the sweep.
+    if row.get("consumer_lag_us") is None or not (scenario := _built_in_scenario(manifest, row)):
         return 0
     return len({scenario.placement(f"k{key}")[0] for key in range(scenario.workload.keys)})
+
+
+def find_unpromised_linearizability(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
+    """Return the linearizable trials of built-in policies that do not promise linearizability."""
+    alike: dict[tuple[str, int, bool], list[Row]] = {}
+    for row in filter(is_linearizable, rows):
+        alike.setdefault((row["label"], row["nodes"], bool(row["duration_us"])), []).append(row)
+    return [
+        row
+        for trials in alike.values()
+        if (scenario := _built_in_scenario(manifest, trials[0]))
+        and not AddonHook.PROMISES_LINEARIZABILITY.load()(scenario)
+        for row in trials
+    ]
+
+
+def _built_in_scenario(manifest: Manifest | None, row: Row) -> Scenario | None:
+    """Return the scenario of a sweep's trial, or None if it is unknown or needs a user's code."""
+    if not (manifest and manifest.get("kind") == "sweep" and row.get("policy") in POLICIES):
+        return None
+    try:
+        return scenario_of_row(manifest, row)
+    except InputError:  # Another version of capray may have stored the sweep.
+        return None

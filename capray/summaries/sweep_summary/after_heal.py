@@ -9,7 +9,8 @@ from capray.common.theme import (
     format_duration,
     name_or_count_configurations,
 )
-from capray.measures.readings import read, word
+from capray.explaining.trial.outage import describe_no_recovery
+from capray.measures.readings import read, read_last_failure_us, word
 from capray.summaries.points.applicability import has_remote_clients
 from capray.summaries.points.times_after_heal import are_sparse
 from capray.sweep.notes.never_worked_text import failed_kinds
@@ -18,7 +19,7 @@ LEAST_DENSE_DURATIONS = 10  # The peaks of fewer durations are easy to read from
 
 
 def describe_lack_of_recovery(rows: Sequence[Row], names: Mapping[str, str]) -> str:
-    """Return a sentence on the trials in which a node never served again, or "" if there are none.
+    """Return a sentence on the trials at whose end a node still did not serve, or else "".
 
     A kind of request that already failed before the first fault does not count.
     """
@@ -33,8 +34,8 @@ def describe_lack_of_recovery(rows: Sequence[Row], names: Mapping[str, str]) -> 
     if any(map(has_remote_clients, stuck)):
         failure = "some clients completed"
     return (
-        f"{subject} never recovered in {len(stuck):,} of {total}: {failure} no {kinds} between the "
-        "last fault and the end of the trial."
+        f"{subject} {describe_no_recovery(min(map(read_last_failure_us, stuck)))} in {len(stuck):,} "
+        f"of {total}: {failure} no {kinds} between the last fault and the end of the trial."
     )
 
 

@@ -14,7 +14,17 @@ from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of
-from capray.measures.readings import NO_VALUE, WRITE_OUTAGE, Kind, Reading, combine, read, word
+from capray.measures.readings import (
+    NO_VALUE,
+    WRITE_OUTAGE,
+    Kind,
+    Reading,
+    combine,
+    is_of_some_keys,
+    read,
+    word,
+)
+from capray.summaries.captions.conditions import SOME_KEYS
 from capray.summaries.captions.mean_text import format_mean_count
 from capray.summaries.headline.spread import format_range, format_share_range
 from capray.summaries.headline.summary_by_database import STALE_COLUMNS
@@ -55,7 +65,7 @@ class PointCell(NamedTuple):
     text: str
     is_bad: bool = False  # Whether it shows an anomaly, or replicas that did not converge.
     spread: str = ""  # The range of the single trials, if they differ.
-    scope: str = ""  # The trials for which `text` holds, if it does not hold for all.
+    scope: str = ""  # The trials or the keys for which `text` holds, if it does not hold for all.
     reading: Reading = Reading("", Kind.NOT_APPLICABLE)
 
 
@@ -290,6 +300,8 @@ def metric_cell(trials: Trials, column: str) -> PointCell:
     if column in LOSS_COLUMNS:
         return _loss_cell(trials, column, show)
     cell = _mean_cell([read_point([row], column) for row in trials], show)
+    if any(is_of_some_keys(row, column) for row in trials):
+        return cell._replace(scope=f"{cell.scope} ({SOME_KEYS})".strip())
     if anomaly_kind_of(column) is not Anomaly.STALE_READS:
         return cell
     if cell.reading.position:

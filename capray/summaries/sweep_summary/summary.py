@@ -21,7 +21,7 @@ from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
 from capray.measures.readings import NO_VALUE, OMISSION_MARK, Doubt, explain_bounds, read
-from capray.summaries.captions.conditions import describe_conditions
+from capray.summaries.captions.conditions import describe_conditions, describe_outages_of_some_keys
 from capray.summaries.captions.sweep_verdict import describe_sweep_verdict, is_fully_checked
 from capray.summaries.captions.unsettled_trials import (
     describe_unsettled_trials,
@@ -33,7 +33,11 @@ from capray.summaries.headline.examples import has_example_line
 from capray.summaries.headline.sentences import describe_examples_at_point
 from capray.summaries.headline.summary_by_database import summarize_partition
 from capray.summaries.points.applicability import LEAST_REQUESTS, has_few_requests
-from capray.summaries.points.declared_facts import find_cap_examples, find_named_columns
+from capray.summaries.points.declared_facts import (
+    find_cap_examples,
+    find_named_columns,
+    find_unpromised_linearizability,
+)
 from capray.summaries.points.metric_titles import join_titles, title_of, uncapitalize
 from capray.summaries.points.partition_sides import SIDES
 from capray.summaries.points.plot_series import deadline_of, names_by_label, pick_size_and_duration
@@ -68,6 +72,7 @@ from capray.sweep.notes.anomalous_trials import (
 from capray.sweep.notes.never_worked_text import describe_failed_sweep, failed_kinds
 from capray.sweep.storage.manifest import Manifest
 
+FEWER_KEYS = "A workload with fewer keys has more conflicts, which can reveal a violation."
 MAIN_COLUMNS = ("availability_during", "stale_read_fraction_during", "lost_writes")
 Names = Mapping[str, str]  # The display name of each label.
 
@@ -123,6 +128,10 @@ def summarize_sweep(
         _describe_zero_metrics(table.zero_metrics),
         _describe_omitted([it for index, it in enumerate(points) if index not in shown]),
         *(_describe_anomaly(kind, own, rows, names) for kind, own in without_column.items()),
+        describe_outages_of_some_keys(
+            [row for trials in listed for row in trials], (it.metric for it in table.results)
+        ),
+        _describe_unpromised_linearizability(rows, names, manifest),
         conditions.convergence,
         warn_of_jumps_in_table(it for it in listed if it[0]["label"] not in without_tcp),
         # The observers' outage follows the number of voters, with which the notes begin.
@@ -286,6 +295,22 @@ def _describe_anomaly(kind: Anomaly, some: Sequence[Row], rows: Sequence[Row], n
     if kind is Anomaly.STALE_READS:
         predicate += " only outside the measured period"
     return f"{_list_names(some, names)} {predicate} in {len(some):,} of {total}."
+
+
+def _describe_unpromised_linearizability(
+    rows: Sequence[Row], names: Names, manifest: Manifest
+) -> str:
+    """Return a warning if trials were linearizable although their policies do not promise that."""
+    lucky = find_unpromised_linearizability(rows, manifest)
+    if not lucky:
+        return ""
+    labels = {row["label"] for row in lucky}
+    total = format_count(sum(row["label"] in labels for row in rows), "trial")
+    was, does = ("was", "does") if len(labels) == 1 else ("were", "do")
+    return (
+        f"{_list_names(lucky, names)} {was} linearizable in {len(lucky):,} of {total}, but {does} "
+        f"not promise that. {FEWER_KEYS}"
+    )
 
 
 def _list_names(rows: Sequence[Row], names: Names) -> str:

@@ -130,6 +130,34 @@ def find_hidden_trials(
     return HiddenTrials(tuple(findings), tuple(replays), counts, hidden)
 
 
+def list_configurations_with(
+    anomaly: Anomaly, rows: Sequence[Row], names: Mapping[str, str], first: Collection[str] = ()
+) -> str:
+    """Return a sentence that accounts for every configuration in which some trial had `anomaly`.
+
+    An example is `CP was not linearizable in 4 of its 18 trials, and AP in 18 of 18.` The labels in
+    `first` are named first, because a long list ends with a count of the other configurations.
+    """
+    totals = Counter(row["label"] for row in rows)
+    counts = Counter(row["label"] for row in rows if anomaly in findings_of(row).anomalies)
+    is_loss = anomaly is Anomaly.LOST_WRITES
+    unchecked = {it["label"] for it in rows if is_loss and anomaly in findings_of(it).unchecked}
+
+    def count(*labels: str) -> str:
+        bound = "" if unchecked.isdisjoint(labels) else "at least "
+        return f"{bound}{sum(counts[it] for it in labels):,} of"
+
+    lead, *others = sorted(counts, key=lambda label: label not in first)
+    named = others if len(others) <= MOST_NAMED + 1 else others[:MOST_NAMED]
+    trials = f"{count(lead)} its {totals[lead]:,} trials" if totals[lead] > 1 else "its only trial"
+    clauses = [f"{bracket_qualifier(names[lead])} {anomaly.value} in {trials}"]
+    clauses += (f"{bracket_qualifier(names[it])} in {count(it)} {totals[it]:,}" for it in named)
+    if rest := others[len(named) :]:
+        total = sum(totals[it] for it in rest)
+        clauses.append(f"{len(rest):,} other configurations in {count(*rest)} {total:,}")
+    return f"{', and '.join(filter(None, [', '.join(clauses[:-1]), clauses[-1]]))}."
+
+
 def _list_replays(
     manifest: Manifest,
     trials: Mapping[str, Sequence[Row]],

@@ -106,7 +106,7 @@ def test_every_summary_mentions_a_random_trial_that_was_made_worse(seed: int, tm
             assert is_plotted or f"{predicate} in 1 of its 4 trials" in text
         else:
             subject = trial["label"] if place == "notebook" else name
-            assert f"{bracket_qualifier(subject)} {predicate} in 1 of its 4 trials." in text, place
+            assert f"{bracket_qualifier(subject)} {predicate} in 1 of its 4 trials" in text, place
 
 
 def test_a_violation_at_another_point_keeps_a_configuration_from_being_called_consistent() -> None:

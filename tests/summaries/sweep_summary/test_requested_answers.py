@@ -8,6 +8,8 @@ from support.headline_rows import SLOW, S, summary_text
 
 import capray
 from capray.reports.curves_file import load_curves
+from capray.summaries.curves.panels import build_curves, metric_for
+from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 
 SAFE = SLOW | {"lost_writes": 0, "discarded_writes": 0, "convergence_us": S}
@@ -60,9 +62,41 @@ def test_a_column_stays_unless_every_trial_has_an_exact_zero(other: dict) -> Non
 
 def test_the_opening_says_that_a_node_never_served_again() -> None:
     stuck = at(5, recovery_first_write_us=None, recovery_first_write_censored=True)
+    stuck["recovery_last_us"] = 9_980_000
     opening = summary_text([stuck, at(20)]).partition("\n\n")[0]
-    assert "slow never recovered in 1 of 2 trials: a node served no write between" in opening
-    assert "never recovered" not in summary_text([at(5), at(20)])
+    assert "slow had not recovered after 10 s in 1 of 2 trials: a node served no write" in opening
+    assert "recovered" not in summary_text([at(5), at(20)])
+    assert "recovered" not in summary_text([stuck | {"recovery_unresolved_write": True}, at(20)])
+
+
+def test_the_table_and_the_caption_mark_an_outage_of_some_keys() -> None:
+    whole = at(5, write_outage_us=22 * S)
+    rows = [whole, at(20, write_outage_us=22 * S, outage_of_shard_write=True)]
+    assert summary_text(rows).count("(some keys)") == 1
+    assert "some keys" not in summary_text([whole])
+    for column, is_noted in (("write_outage_us", True), ("lost_writes", False)):
+        caption = build_curves(normalize_rows(rows), {}, [metric_for(column)]).caption
+        assert ("In 1 of 2 trials, the outage concerns only some keys" in caption) == is_noted
+
+
+def test_a_caption_that_names_an_unplotted_anomaly_names_every_configuration_with_it() -> None:
+    invalid = {"linearizable": "invalid"}
+    stale = invalid | {"label": "stale", "stale_read_fraction_during": 0.2}
+    rows = [at(5, **stale), at(20, **stale), at(5), at(20)]
+    assert "not linearizable" not in build_curves(normalize_rows(rows), {}).caption
+    curves = build_curves(normalize_rows([*rows[:3], at(20, **invalid)]), {})
+    sentence = "slow was not linearizable in 1 of its 2 trials, and stale in 2 of 2."
+    assert sentence in curves.caption
+    assert sentence in curves.caption_in_report
+
+
+def test_linearizability_that_a_policy_does_not_promise_gets_a_warning(tmp_path) -> None:
+    base = {"workload": {"rate": 2, "keys": 1000}}
+    sweep = capray.Sweep(variants=["abd", "crdt"], nodes=[3], durations=["1s"], seeds=1, base=base)
+    results = capray.run_sweep(sweep, tmp_path, "local")
+    assert [row["linearizable"] for row in results.rows()] == ["valid", "valid"]
+    text = " ".join(summary_text(results.ordered(), results.manifest()).split())
+    assert ". CRDT was linearizable in 1 of 1 trial, but does not promise that. A workload" in text
 
 
 @pytest.mark.parametrize(
