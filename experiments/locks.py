@@ -128,7 +128,6 @@ STUDY = Study(
     sweep=sweep_of,
     answers=answers,
     page=page,
-    spellings={"--lasts": "durations"},
     fixed={"nodes": "all locks are compared on the five servers for which Redlock is specified"},
     row_of=row_of,
     beside=("held", "both"),

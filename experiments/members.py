@@ -230,7 +230,6 @@ REPORT = Report(stores=STORES, cases=CASES, starts_s=STARTS, reading=READING)
 STUDY = Study(
     question=QUESTION,
     sweep=sweep_of,
-    spellings={"--store": "policy"},
     fixed={
         "durations": "the servers fail permanently, and there is no partition",
         "nodes": "the study explains its outcomes for clusters of three and five servers",

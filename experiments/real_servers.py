@@ -203,7 +203,6 @@ STUDY = Study(
     beside=BESIDE,
     answers=answers,
     page=page,
-    spellings={"--for": "durations"},
     fixed={"nodes": "the real runs had five servers (use `capray sweep` for other sizes)"},
     # Cassandra's read availability varies by 6 to 10 percentage points between trials.
     seeds={"ci": 3, "default": 16, "full": 40},

@@ -142,7 +142,6 @@ STUDY = Study(
     question="Which mechanisms make Cassandra's replicas converge after a network partition?",
     sweep=sweep_of,
     options=options,
-    spellings={"--cut": "durations"},
     answers=REPORT.answers,
     page=REPORT.page,
     seeds={"ci": 6, "default": 5, "full": 30},

@@ -207,7 +207,6 @@ STUDY = capray.Study(
     question="What happens when two nodes are partitioned from each other?",
     sweep=sweep_of,
     options=options,
-    spellings={"--cut": "durations"},
     fixed={
         "nodes": "the question is about exactly two nodes",
         **dict.fromkeys(

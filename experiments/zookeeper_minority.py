@@ -189,7 +189,6 @@ STUDY = Study(
     beside=(SERVES,),
     answers=REPORT.answers,
     page=REPORT.page,
-    spellings={"--for": "durations"},
     seeds={"ci": 3, "default": 6, "full": 40},
 )
 

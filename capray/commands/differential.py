@@ -3,6 +3,7 @@
 import json
 import shlex
 import sys
+from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -19,12 +20,12 @@ from capray.addons.builtin_studies.differential.predictions import (
     summarize_verdicts,
 )
 from capray.addons.builtin_studies.differential.schedules import SETTINGS, build_sweep
-from capray.commands.support.options import command_line
-from capray.commands.support.scripts.experiment_script_cli import ScriptRequest, main
-from capray.commands.support.scripts.experiment_script_cli import parser as script_parser
-from capray.commands.support.scripts.script_axes import FIXED_BY_REPORT, refuse_changes
+from capray.commands.support.scripts.script_axes import refuse_changes
+from capray.commands.support.scripts.script_parser import ScriptParser, script_name
 from capray.commands.support.sweeps.sweep_axes import split_at_commas
+from capray.commands.support.sweeps.sweep_options import CHANGES, SEED_OPTIONS, flag_of
 from capray.commands.sweep_progress_and_report import RealProgress
+from capray.commands.terminal.exit_status import run_to_end
 from capray.commands.terminal.stdout import print_table
 from capray.commands.terminal.wrap_and_progress import print_wrapped
 from capray.common.atomic_write import (
@@ -53,17 +54,20 @@ PLOT, DISAGREEMENTS = "plot.svg", "disagreements"
 FIXED = {
     "durations": "each schedule has faults of random durations",
     "nodes": "the schedules are generated for three nodes",
+    "check": "real trials are not repeatable. Use --stored to judge the stored ones",
+}
+IGNORED = {
+    **dict.fromkeys(("address", *IGNORED_OPTIONS[REAL]), "the trials run on local real servers"),
+    **dict.fromkeys(("scale", *SEED_OPTIONS), "--schedules counts the trials"),
+    "all": "the script prints every schedule that differs",
 }
 
 
-def parse_options(description: str) -> ScriptRequest:
-    """Parse the script's command line. Raises InputError for an invalid option."""
-    parser = script_parser(description, REAL, offers_real=True, scales=["default"])
-    parser.set_defaults(out=Path("results/my-differential"))
-    parser.ignore(("address", *IGNORED_OPTIONS[REAL]), "the trials run on local real servers")
-    parser.ignore(
-        ("scale", "seeds", "until_interval", "max_seeds"), "--schedules counts the trials"
-    )
+def parse_options(description: str) -> tuple[Namespace, str]:
+    """Return the script's options and the command to store, or raise InputError."""
+    fixed = refuse_changes(CHANGES) | FIXED
+    parser = ScriptParser(description, engines=[REAL], fixed=fixed, ignored=IGNORED)
+    parser.set_defaults(engine=REAL, out=Path("results/my-differential"))
     add = parser.add_argument
     add("--policy", nargs="+", metavar="NAME", help=f"Test only some of {', '.join(SETTINGS)}.")
     add("--schedules", type=int, default=10, help="The number of schedules for each database.")
@@ -71,29 +75,25 @@ def parse_options(description: str) -> ScriptRequest:
     add("--stored", action="store_true", help="Start no server, and judge the stored real trials.")
     add("--power", action="store_true", help="Also judge models with a doubled or halved timeout.")
     add("--server-path", action="append", default=[], metavar="DIR", help="A server's directory.")
-    parser.add_axes(refuse_changes(FIXED_BY_REPORT) | FIXED)
-    request = parser.parse_request()
-    given = request.options
+    options, script, command = parser.parse_command_line()
+    given = script.namespace(options)
     if given.policy:
         given.policy = select_names("policy", split_at_commas(given.policy), list(SETTINGS))
-    if given.engine != REAL:
-        raise invalid_value(
-            "engine", given.engine, "only real, because the script tests the models"
-        )
     if not 1 <= given.schedules <= MOST_SCHEDULES:
         raise invalid_value("schedules", given.schedules, f"a number from 1 to {MOST_SCHEDULES}")
     if given.first < 0:
         raise invalid_value("first", given.first, "a number from 0")
+    changed = {*script.changed, *map(flag_of, options.given(["fresh", "fleets"]))}
     for name in ("policy", "schedules", "first", "fresh", "server_path", "fleets"):
-        if given.stored and getattr(given, name) != parser.get_default(name):
+        if given.stored and flag_of(name) in changed:
             accepts = "no --stored beside it, because that option runs no real trial"
             raise invalid_value(name.replace("_", "-"), getattr(given, name), accepts)
-    return request
+    return given, command
 
 
 def run_script(description: str) -> None:
     """Call `run_differential`, and exit the process with its exit code."""
-    main(lambda: run_differential(description))
+    run_to_end(script_name(), lambda: run_differential(description))
 
 
 def run_differential(description: str) -> None:
@@ -101,10 +101,9 @@ def run_differential(description: str) -> None:
 
     Raises TrialsFailed after printing unless every schedule agrees.
     """
-    request = parse_options(description)
-    given = request.options
+    given, command = parse_options(description)
     if not given.stored:
-        _run_real_trials(request)
+        _run_real_trials(given, command)
     manifest = Results(given.out).manifest()
     if not is_real(manifest) or manifest.get("name") != "differential":
         raise invalid_value("out", str(given.out), "the results of this experiment")
@@ -130,8 +129,7 @@ def run_differential(description: str) -> None:
         raise TrialsFailed(f"only {agreeing} of {planned} schedules agree{unfinished}")
 
 
-def _run_real_trials(request: ScriptRequest) -> None:
-    given = request.options
+def _run_real_trials(given: Namespace, command: str) -> None:
     policies = list(dict.fromkeys(given.policy or SETTINGS))
     sweep = build_sweep(policies, range(given.first, given.first + given.schedules))
     fleets, server_path = parse_fleet_count(given.fleets), tuple(given.server_path)
@@ -143,7 +141,7 @@ def _run_real_trials(request: ScriptRequest) -> None:
             given.out,
             where,
             progress=progress,
-            command=command_line(request.public_words),
+            command=command,
             fresh=given.fresh,
         )
     except TrialsFailed as failure:  # The other trials are still worth judging.

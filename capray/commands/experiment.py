@@ -10,8 +10,11 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray.commands.support.scripts.experiment_script_cli import TYPED_COMMAND, ScriptRequest, main
-from capray.commands.support.scripts.script_runner import parse_study_options, run_parsed_study
+from capray.commands.execute_sweep import execute_sweep
+from capray.commands.support.scripts.script_parser import TYPED_COMMAND, script_name
+from capray.commands.support.scripts.script_runner import build_study_request
+from capray.commands.support.sweeps.sweep_request import SweepRequest
+from capray.commands.terminal.exit_status import run_to_end
 from capray.errors import invalid_value, unknown_name
 from capray.sweep.grid import Sweep
 from capray.sweep.specification.study_registry import import_study_module
@@ -80,21 +83,22 @@ def _run_as_script(path: Path, name: str, options: list[str]) -> None:
 
 def start(name: str) -> None:
     """Run a study with the options in `sys.argv`, and exit the process."""
-    main(lambda: run_study(name))
+    run_to_end(script_name(), lambda: run_study(name))
 
 
 def parse_request(
     name: str, words: Sequence[str] | None = None
-) -> tuple[Study, Sweep, ScriptRequest]:
+) -> tuple[Study, Sweep, SweepRequest]:
     """Parse a study's command line, and return the study, its sweep and the request.
 
     `words` defaults to the process's arguments. Raises InputError for invalid input.
     """
     study = study_named(name)
-    sweep, request = parse_study_options(study, name, import_study_module(name).__doc__, words)
-    return study, sweep, request
+    request = build_study_request(study, name, import_study_module(name).__doc__, words)
+    return study, request.sweep, request
 
 
 def run_study(name: str) -> None:
     """Run a study's sweep, write its report and its plot, and print its answer."""
-    run_parsed_study(*parse_request(name), plots=True)
+    *_, request = parse_request(name)
+    execute_sweep(request._replace(plots=True))

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from capray.commands.experiment import questions
-from capray.commands.support.scripts.script_axes import AXES
+from capray.commands.support.sweeps.sweep_options import AXES
 from capray.sweep.study_framework.scripts import load_script
 
 # These scripts use only the public API, which a test checks.

@@ -13,7 +13,7 @@ from support.command_line import run_cli
 
 import capray
 from capray.commands import cli
-from capray.commands.support.scripts import experiment_script_cli as experiment
+from capray.commands.experiment import start
 from capray.commands.terminal.stdout import MainThreadStdout
 from capray.common.theme import percent
 from capray.errors import TrialFailure, trial_failure
@@ -547,7 +547,7 @@ def test_ray_thread_output_goes_to_stderr_and_harmless_warnings_are_hidden(capsy
 @pytest.mark.parametrize(
     ("given", "named"),
     [
-        ("--scale tiny", "--scale"),
+        ("--scale tiny", "scale: 'tiny'"),
         ("--seeds many", "'many'"),
         ("--nonsense", "--nonsense"),
         ("--engine", "--engine"),
@@ -558,7 +558,7 @@ def test_experiment_script_names_an_invalid_option_in_a_one_line_error(
 ):
     monkeypatch.setattr(sys, "argv", ["a_script.py", *given.split()])
     with pytest.raises(SystemExit) as ended:
-        experiment.main(lambda: int(bool(experiment.parser("What?").parse_args())))
+        start("kafka")
     printed = capsys.readouterr()
     assert (
         ended.value.code == 2

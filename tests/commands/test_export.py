@@ -9,15 +9,14 @@ import msgspec
 import pytest
 
 from capray.commands.export import export_trial, trace_window
-from capray.commands.sweep_progress_and_report import run_sweep_with_progress
 from capray.errors import InputError
-from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.history_files import read_history
 from capray.record.record import Record
 from capray.record.shiviz import REGEX, format_shiviz_log
 from capray.scenario.scenario import Scenario, from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import sweep_from_dict
+from capray.sweep.run import run_sweep
 
 Clock = dict[str, int]
 
@@ -139,9 +138,7 @@ def test_exported_history_of_a_sweep_trial_matches_its_stored_row(tmp_path: Path
         "variants": [{"label": "x", "policy": "abd"}],
         "grids": [{"nodes": [3], "durations": ["1s"]}],
     }
-    _, rows = run_sweep_with_progress(
-        sweep_from_dict(spec, "tiny"), tmp_path / "out", EngineConfig(engine="local"), ""
-    )
+    rows = run_sweep(sweep_from_dict(spec, "tiny"), tmp_path / "out", "local").ordered()
     key = "x|3|1s|000001"
     assert (
         export_trial(tmp_path / "out", key, tmp_path / "h.edn", tmp_path / "t.log", "900ms,1100ms")

@@ -8,7 +8,8 @@ import pytest
 from support.tiny_sweep import TINY_SWEEP
 
 from capray.commands import sweep_progress_and_report as module
-from capray.ray_actors.engines.engine import EngineConfig
+from capray.commands.support.sweeps.sweep_options import SweepOptions
+from capray.commands.support.sweeps.sweep_request import SweepRequest
 from capray.reports.results_directory import write_report
 
 pytestmark = pytest.mark.slow
@@ -26,9 +27,8 @@ def resume(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Resume:
 
     def run(directory: Path = tmp_path / "out", answer: str = "") -> int:
         rendered.clear()
-        extra = module.ExtraOutput(answer=lambda _: answer, plots=True)
-        where = EngineConfig(engine="local")
-        module.sweep_and_report(TINY_SWEEP, directory, where, False, "capray sweep", extra=extra)
+        request = SweepRequest(TINY_SWEEP, SweepOptions(engine="local"), plots=True)
+        module.sweep_and_report(request._replace(answer=lambda _: answer), directory)
         return len(rendered)
 
     assert run() == 2

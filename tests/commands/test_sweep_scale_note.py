@@ -13,7 +13,7 @@ durations = ["0s"]
 
 
 def test_scale_with_a_sweep_file_gets_a_note(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr("capray.commands.sweep_progress_and_report.sweep_and_report", lambda *_: 0)
+    monkeypatch.setattr("capray.commands.execute_sweep.sweep_and_report", lambda *_: 0)
     (file := tmp_path / "own.toml").write_text(SWEEP)
     status, _, notes = run_cli(monkeypatch, capsys, "sweep", file, "--scale", "full")
     assert status == 0 and "--scale full has no effect" in notes

@@ -17,8 +17,8 @@ import pytest
 from generators.experiments_index import TO_COPY, fixed_axes
 
 from capray.addons.builtin_studies.pbs import study as pbs
-from capray.commands import differential
-from capray.commands.support.scripts import experiment_script_cli, script_reports
+from capray.commands import differential, execute_sweep
+from capray.commands.support.scripts.script_parser import SCALES
 from capray.errors import duration_us
 from capray.experiments.real_servers import pad_partition_duration
 from capray.sweep.grid import build_trial_scenario, points
@@ -53,8 +53,8 @@ def start(name, monkeypatch, tmp_path, capsys):
         raise Planned(sweep, directory)
 
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(script_reports, "sweep_and_report", stop)
-    monkeypatch.setattr(script_reports, "run_sweep_with_progress", stop)
+    for report in ("sweep_and_report", "_sweep_and_report_as_study"):
+        monkeypatch.setattr(execute_sweep, report, lambda asked, path: stop(asked.sweep, path))
     monkeypatch.setattr(differential, "run_sweep", stop)
     monkeypatch.setattr(pbs, "run_study", lambda study, _, directory, *__: stop(study, directory))
 
@@ -192,7 +192,7 @@ def documented_commands(name):
     commands = re.findall(rf"(?m)^ +python experiments/{name}\.py(.*)$", text)
     assert commands
     study = study_named(name) if name in STUDIES else getattr(script, "STUDY", None)
-    own_parsers = {"differential": ["default"], "pbs_staleness": experiment_script_cli.SCALES}
+    own_parsers = {"differential": ["default"], "pbs_staleness": SCALES}
     scales = study.seeds if study else own_parsers.get(name, ["ci", "default"])
     commands += ["" if scale == "default" else f"--scale {scale}" for scale in scales]
     return dict.fromkeys(tuple(shlex.split(command)) for command in commands)

@@ -7,14 +7,13 @@ import runpy
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
 from generators.experiments_index import TO_COPY
 
 import capray
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
-from capray.commands.support.scripts import script_reports
+from capray.commands import execute_sweep
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.specification.study_registry import STUDIES
 
@@ -75,10 +74,10 @@ def test_a_script_with_its_own_plot_renames_only_an_edited_page(monkeypatch, tmp
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_an_example_uses_actors_by_default_and_reports_bad_input(name, monkeypatch, capsys):
-    def reject(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
-        raise capray.InputError(f"{where.engine} at {where.address}")
+    def reject(request, out):
+        raise capray.InputError(f"{request.options.engine} at {request.options.address}")
 
-    monkeypatch.setattr(script_reports, "sweep_and_report", reject)
+    monkeypatch.setattr(execute_sweep, "sweep_and_report", reject)
     with pytest.raises(SystemExit) as ended:
         run_script(monkeypatch, name, "--address", "my-cluster")
     assert ended.value.code == 2 and capsys.readouterr().err.endswith(": actors at my-cluster\n")
@@ -102,10 +101,12 @@ def test_two_nodes_keeps_its_stored_digest_and_prints_only_json(monkeypatch, tmp
     ],
 )
 def test_the_main_script_runs_the_sweep_of_the_sweep_command(options, scale, seeds, monkeypatch):
-    def compare(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
-        sys.exit(f"{sweep == build_partition_sweep(scale, seeds)} on {where.engine}")
+    def compare(request, out):
+        sys.exit(
+            f"{request.sweep == build_partition_sweep(scale, seeds)} on {request.options.engine}"
+        )
 
-    monkeypatch.setattr(script_reports, "sweep_and_report", compare)
+    monkeypatch.setattr(execute_sweep, "sweep_and_report", compare)
     with pytest.raises(SystemExit, match="True on mixed"):
         run_script(monkeypatch, "partition_sweep", *options.split(), "--out", "unused")
 
@@ -149,10 +150,12 @@ def test_a_copy_without_one_configuration_runs_outside_the_checkout(name, tmp_pa
 
 
 def test_a_plain_script_has_the_engine_options_and_keeps_its_directory(monkeypatch):
-    def describe(sweep: capray.Sweep, out: Path, where: Any, *_: Any, **__: Any) -> None:
-        sys.exit(f"{out} {sweep.seeds} {where.fleets} {where.placement}")
+    def describe(request, out):
+        sys.exit(
+            f"{out} {request.sweep.seeds} {request.options.fleets} {request.options.placement}"
+        )
 
-    monkeypatch.setattr(script_reports, "sweep_and_report", describe)
+    monkeypatch.setattr(execute_sweep, "sweep_and_report", describe)
     with pytest.raises(SystemExit, match="results/cassandra-repair 7 2 spread"):
         run_script(monkeypatch, "cassandra_repair", "--seeds=7", "--fleets=2", "--placement=spread")
     with pytest.raises(SystemExit, match="^2$"):

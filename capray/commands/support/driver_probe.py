@@ -19,9 +19,10 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from capray.commands.support.sweeps import live_page
+from capray.commands.support.sweeps.sweep_options import SweepOptions
+from capray.commands.support.sweeps.sweep_request import SweepRequest
 from capray.commands.sweep_progress_and_report import sweep_and_report
 from capray.ray_actors.cluster.ray_cluster import start_ray
-from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.record import Record
 from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.results import Results
@@ -60,7 +61,7 @@ def measure_cost(directory: Path, trials: int) -> dict[str, float]:
     began = time.process_time()
     with redirect_stdout(io.StringIO()):
         sweep_and_report(
-            _sweep_with_at_least(trials), directory, EngineConfig(engine="tasks"), False, ""
+            SweepRequest(_sweep_with_at_least(trials), SweepOptions(engine="tasks")), directory
         )
     return {
         "trials": Results(directory).manifest()["trials"],

@@ -4,11 +4,11 @@ Typer reflows an epilog as prose, which would break the commands, and always put
 classes therefore print the text themselves. A test runs every line that begins with `capray run`.
 """
 
+from collections.abc import Mapping
 from typing import Any
 
 from typer.core import TyperCommand, TyperGroup
 
-from capray.commands.support.options import group_sweep_options
 from capray.commands.terminal.wrap_and_progress import columns, wrap_line
 
 OVERVIEW = """
@@ -80,6 +80,20 @@ EVERYDAY = (
     *("--fault", "--partition", "--for", "--nodes", "--set", "--config"),
     *("--seeds", "--require", "--figure", "--json"),
 )
+# The sections of the help of `capray sweep` and of the scripts. The first has a script's own options.
+SWEEP_SECTIONS = {
+    "What to sweep": (
+        *("--policy", "--durations", "--nodes", "--partition", "--set", "--grid"),
+        *("--total-rate", "--keys", "--zones", "--config", "--measure"),
+    ),
+    "How many trials to run": ("--scale", "--seeds", "--until-interval", "--max-seeds"),
+    "Results and output": ("--out", "--fresh", "--check", "--open", "--all", "--json", "--help"),
+    "Where trials run": ("--engine", "--address", "--database", "--server-path"),
+    "Tuning Ray": (
+        *("--on-actors", "--in-flight", "--nodes-per-actor", "--fleets", "--placement"),
+        *("--ray-calls", "--dashboard"),
+    ),
+}
 VALUE_NAMES = {
     **dict.fromkeys(("--for", "--at"), "DURATION"),
     **dict.fromkeys(("--nodes", "--seed", "--rate"), "N"),
@@ -139,9 +153,9 @@ class RunWithExamples(TyperCommand):
         about = [self.help or "", SCENARIO, CLIENTS]
         lines = ["Usage: capray run [OPTIONS] [SCENARIO]", "", " ".join(about)]
         lines += RUN_EXAMPLES.splitlines()
-        lines += ["", "Everyday options:", *map(_describe_option, everyday)]
+        lines += ["", "Everyday options:", *map(describe_option, everyday)]
         lines += _list_names().splitlines()
-        lines += ["", "Other options:", *map(_describe_option, options.values())]
+        lines += ["", "Other options:", *map(describe_option, options.values())]
         _write_lines(lines, formatter)
 
 
@@ -149,10 +163,20 @@ class SweepWithSections(TyperCommand):
     """The command `sweep`, whose help begins with what to sweep and ends with the tuning of Ray."""
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        lines = ["Usage: capray sweep [OPTIONS] [FILE.toml]", "", self.help or ""]
-        for heading, options in group_sweep_options(_list_visible_options(self, ctx)).items():
-            lines += ["", f"{heading}:", *map(_describe_option, options)]
-        _write_lines(lines, formatter)
+        rows = {flag: describe_option(it) for flag, it in _list_visible_options(self, ctx).items()}
+        _write_lines(["Usage: capray sweep [OPTIONS] [FILE.toml]", "", self.help or ""], formatter)
+        formatter.write(f"\n{format_sweep_sections(rows)}\n")
+
+
+def format_sweep_sections(rows: Mapping[str, str]) -> str:
+    """Arrange the rows of a sweep's options, which are given by flag, under their headings."""
+    left = dict(rows)
+    sections = {
+        heading: [left.pop(flag) for flag in flags if flag in left]
+        for heading, flags in SWEEP_SECTIONS.items()
+    }
+    next(iter(sections.values())).extend(left.values())
+    return "\n\n".join(_wrap([f"{heading}:", *own]) for heading, own in sections.items() if own)
 
 
 def _list_visible_options(command: TyperCommand, ctx: Any) -> dict[str, Any]:
@@ -164,18 +188,26 @@ def _list_visible_options(command: TyperCommand, ctx: Any) -> dict[str, Any]:
 
 
 def _write_lines(lines: list[str], formatter: Any) -> None:
+    formatter.write(_wrap(lines) + "\n")
+
+
+def _wrap(lines: list[str]) -> str:
+    wrapped: list[str] = []
     for line in "\n".join(lines).split("\n"):
         # A line that is continued with a backslash is already laid out.
-        parts = [line] if line.endswith("\\") else wrap_line(line, min(columns(), WIDEST))
-        formatter.write("\n".join(parts) + "\n")
+        wrapped += [line] if line.endswith("\\") else wrap_line(line, min(columns(), WIDEST))
+    return "\n".join(wrapped)
 
 
-def _describe_option(option: Any) -> str:
-    """Return an option and its description as one row of a table."""
+def describe_option(option: Any) -> str:
+    """Return an option of a command and its description as one row of a table."""
     name = max(option.opts, key=len)
     value = "" if option.is_flag else f" {option.metavar or VALUE_NAMES.get(name, 'NAME')}"
     shown = option.show_default if isinstance(option.show_default, str) else option.default
-    default = f" The default is {shown}." if shown and isinstance(shown, str | int) else ""
-    typed = name + value
+    return format_option_row(name + value, option.help, shown)
+
+
+def format_option_row(typed: str, description: str, default: object = None) -> str:
+    """Return a row of the help. `typed` is the option with a placeholder for its value."""
     start = f"  {typed:19}  " if len(typed) <= 19 else f"  {typed}\n{'':23}"
-    return f"{start}{option.help}{default}"
+    return f"{start}{description}" + (f" The default is {default}." if default else "")

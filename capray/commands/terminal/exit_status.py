@@ -8,7 +8,7 @@ import contextlib
 import gc
 import io
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NoReturn
 
 from capray.commands.terminal.interrupts import INTERRUPTED, describe_interrupt, exit_on_interrupt
@@ -28,7 +28,17 @@ EXTRAS = {"simpy": "bench", "kaleido": "png"}  # The extra that installs each op
 
 
 def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
-    """Call `work`, print any expected error as one line that starts with `name`, and exit."""
+    """Call `work`, and exit with the code that it returns or as `exit_on_error` says."""
+    with exit_on_error(name):
+        status = work() or 0
+        if status == INTERRUPTED:  # Typer turns a KeyboardInterrupt into this status.
+            raise KeyboardInterrupt
+    sys.exit(status)
+
+
+@contextlib.contextmanager
+def exit_on_error(name: str) -> Iterator[None]:
+    """Print any expected error of the block as one line that starts with `name`, and exit."""
     outlive_closed_streams()
     install_warning_printer()
     if isinstance(sys.stdout, io.TextIOWrapper):  # Escape characters that the locale cannot encode.
@@ -46,10 +56,9 @@ def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
         at_exit.callback(NOTED.clear)
         try:
             with exit_on_interrupt(name):
-                status = work() or 0
-                if status == INTERRUPTED:  # Typer turns a KeyboardInterrupt into this status.
-                    raise KeyboardInterrupt
-            message = ""
+                yield
+            sys.stdout.flush()
+            return
         except InputError as error:
             message, status = str(error), 2
         except TrialsFailed as error:
@@ -65,7 +74,6 @@ def run_to_end(name: str, work: Callable[[], int | None]) -> NoReturn:
             if not describe_write_error(error):
                 raise
             message, status = describe_write_error(error), 2
-        if message:
-            print(f"{name}: {message}", file=sys.stderr, flush=True)
+        print(f"{name}: {message}", file=sys.stderr, flush=True)
         sys.stdout.flush()
         sys.exit(status)

@@ -178,7 +178,7 @@ def test_redis_answers_for_a_single_configuration(label):
     [
         ([], "ZooKeeper's minority side kept serving reads for 2.9 s", True),
         (["--nodes", "7"], "ZooKeeper's minority side kept serving reads for 2.9 s", False),
-        (["--for", "3s"], "A partition of 3 s is too short to tell", False),
+        (["--durations", "3s"], "A partition of 3 s is too short to tell", False),
     ],
 )
 def test_zookeeper_gives_measured_times_or_says_that_the_partition_is_too_short(
@@ -213,7 +213,7 @@ def test_any_overlap_of_lock_holders_counts_and_another_duration_is_not_judged(
             "both": "[]",
         }
 
-    text, answers = conclude("locks", ["--lasts", "10500ms", "--policy", "etcd"], measure)
+    text, answers = conclude("locks", ["--durations", "10500ms", "--policy", "etcd"], measure)
     assert sentence in text
     assert {answer.published for answer in answers} == {None}
 

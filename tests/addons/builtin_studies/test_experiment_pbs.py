@@ -40,7 +40,7 @@ from capray.addons.builtin_studies.pbs.study import (
     run_study,
 )
 from capray.commands.reproduce import reproduce_directory
-from capray.commands.support.scripts.experiment_script_cli import parser
+from capray.commands.support.scripts.script_parser import ScriptParser
 from capray.errors import InputError
 from capray.reports.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial
@@ -352,10 +352,9 @@ def test_selecting_a_single_fit_ignores_case_and_raises_the_default_sample_count
     """The paper writes LNKD-SSD; a row alone is worth more samples than one of forty."""
     studies = []
     for words in ("", "--fit LNKD-SSD", "--fit lnkd-ssd", "--fit lnkd-ssd --samples 500"):
-        asked = parser("")
+        asked = ScriptParser("")
         script.options(asked)
-        studies.append(
-            script.study_of(asked.parse_args(words.split()), script.published_values())[0]
-        )
+        options, own, _ = asked.parse_command_line(words.split())
+        studies.append(script.study_of(own.namespace(options), script.published_values())[0])
     assert [study.samples for study in studies] == [60_000, 400_000, 400_000, 500]
     assert studies[1] == studies[2] and studies[1].setups[0].fit == "lnkd-ssd"

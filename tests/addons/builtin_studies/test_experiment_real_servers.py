@@ -141,7 +141,7 @@ def test_redis_loses_the_old_primarys_writes_after_a_30_second_partition() -> No
     second for 30 s and the 1 to 3 s until the minority's Sentinels heard; 20 s after heal one
     replica still followed the old primary in each of the runs, its parallel-sync slot being taken.
     """
-    found = answers("--system", "redis", "--variant", "leader_cut", "--for", "30s", seeds=2)
+    found = answers("--system", "redis", "--variant", "leader_cut", "--durations", "30s", seeds=2)
     assert found["lost_acked"]["simulated"] == pytest.approx(644, rel=0.12)
 
 
@@ -216,7 +216,7 @@ def test_replaying_real_cassandra_requests_reproduces_stale_read_count_and_age(
 
 
 def test_an_unmeasured_duration_or_setting_has_results_but_no_reference_values() -> None:
-    for more in (("--for", "1s"), ("--set", "query_timeout=2s")):
+    for more in (("--durations", "1s"), ("--set", "query_timeout=2s")):
         found = answers("--system", "postgres", "--variant", "leader_cut", *more, seeds=1)
         assert {(row["published"], row["within"]) for row in found.values()} == {(None, None)}
         assert found["failover_w"]["simulated"] is not None and found["failover_w"]["low"] is None
@@ -325,7 +325,9 @@ def test_the_initial_retransmission_timeout_is_configurable_with_link_rto() -> N
 def test_the_study_prints_json_rows_and_writes_a_report_and_figure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    options = "--system postgres --variant leader_cut --for 2s --seeds 1 --engine local --json"
+    options = (
+        "--system postgres --variant leader_cut --durations 2s --seeds 1 --engine local --json"
+    )
     options = [*options.split(), "--out", str(tmp_path / "out")]
     # simulated again, to be drawn: tests of the page have that
     monkeypatch.setattr("capray.reports.results_directory.replay_featured_trials", lambda *_: [])
@@ -348,9 +350,9 @@ def test_the_study_prints_json_rows_and_writes_a_report_and_figure(
             "variant: 'sideways' is not accepted; it takes one of leader_cut, follower_cut, minority2, ",
         ),
         ("--system postgres --set server", "set: 'server' is not accepted; it takes KEY=VALUE"),
-        ("--system postgres --for soon", "'soon' is not accepted"),
+        ("--system postgres --durations soon", "'soon' is not accepted"),
         (
-            "--system postgres --for 0s",
+            "--system postgres --durations 0s",
             "durations: '0s' is not accepted; it takes a duration above 0",
         ),
         ("--system postgres --service slow", "service: 'slow' is not accepted"),

@@ -22,7 +22,7 @@ SHOWN = ("nothing", "hints", "read repair", "anti-entropy", "hint window 5s")
 def lines(tmp_path_factory):
     """(label, measure) -> the line of a cut of 20 s, over two seeds."""
     _, sweep, _ = parse_request(
-        "repair_ablation", ["--seeds", "2", "--cut", "20s", "--window", "5s"]
+        "repair_ablation", ["--seeds", "2", "--durations", "20s", "--window", "5s"]
     )
     sweep = msgspec.structs.replace(
         sweep, grids=(Grid(nodes=(5,), durations=("20s",), labels=SHOWN),)
@@ -33,7 +33,7 @@ def lines(tmp_path_factory):
 
 def test_all_eight_repair_combinations_and_every_hint_window_are_swept():
     _, sweep, _ = parse_request(
-        "repair_ablation", ["--cut", "20s", "--window", "5s", "--window", "3h"]
+        "repair_ablation", ["--durations", "20s", "--window", "5s", "--window", "3h"]
     )
     assert [variant.label for variant in sweep.variants] == [
         "nothing",
@@ -122,7 +122,7 @@ def test_the_figures_name_every_combination(lines):
 @pytest.mark.parametrize(
     "words, named",
     [
-        (["--cut", "0s"], "durations"),
+        (["--durations", "0s"], "durations"),
         (["--nodes", "2"], "replication factor"),
         (["--window", "x"], "window"),
         (["--repair-every", "0s"], "repair_every"),

@@ -23,7 +23,7 @@ OF_THREE = CASES[0]
 @lru_cache
 def table(store: str) -> dict[str, Answer]:
     """A store's answers of three servers with one dead, by order, with half of the study's writes."""
-    _, whole, _ = parse_request("members", ["--scale", "ci", "--store", store])
+    _, whole, _ = parse_request("members", ["--scale", "ci", "--policy", store])
     load = {**whole.base["workload"], "rate": 2}
     sweep = msgspec.structs.replace(whole, base={**whole.base, "workload": load})
     rows = []
@@ -66,7 +66,7 @@ def test_adding_a_cassandra_node_beside_a_dead_one_stops_writes_for_minutes() ->
 
 def page_with_outages(added_s: list[float], removed_s: list[float], **changes: object) -> Page:
     """Return the report of trials that had these write outages in each case."""
-    _, sweep, _ = parse_request("members", ["--scale", "ci", "--store", "etcd, unchecked"])
+    _, sweep, _ = parse_request("members", ["--scale", "ci", "--policy", "etcd, unchecked"])
     case = {"duration": "0s", "beside_refused": "", "failures_tolerated": 0, "beside_end": 9}
     rows = [
         {**case, "label": variant.label, "beside_pause_s": outage_s, **changes}

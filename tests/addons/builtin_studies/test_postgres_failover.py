@@ -49,7 +49,7 @@ def trial(label: str, *options: str, seed: int = 1) -> Row:
 def test_each_failover_configuration_has_the_expected_outage_and_write_loss(
     label: str, silent: tuple[int, int], loses: bool
 ) -> None:
-    row = trial(label, "--cut", "120s", "--real", "not")
+    row = trial(label, "--durations", "120s", "--real", "not")
     assert silent[0] <= row["gap_majority"] <= silent[1] and (row["lost"] > 0) == loses
 
 
@@ -66,5 +66,5 @@ def test_a_simulated_failover_matches_the_real_runs_within_a_margin(real: RealMe
 
 
 def test_a_60_second_partition_sweep_includes_every_configuration() -> None:
-    _, sweep, _ = parse_request("postgres_failover", ["--cut", "60s", "--real", "beside"])
+    _, sweep, _ = parse_request("postgres_failover", ["--durations", "60s", "--real", "beside"])
     assert {point.variant.label for point in points(sweep)} == {one.label for one in sweep.variants}

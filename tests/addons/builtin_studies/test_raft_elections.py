@@ -53,7 +53,8 @@ ELECTIONS = 600 if FULL else 120  # of each range
 
 def given(*words: str) -> Any:
     """What these words of a command line ask."""
-    return parse_request("raft_elections", ["--range", "150-300", *words])[2].options
+    *_, request = parse_request("raft_elections", ["--range", "150-300", *words])
+    return request.script.namespace(request.options)
 
 
 def elections(arguments: list[str], trials: int) -> dict[str, list[dict[str, Any]]]:
@@ -178,7 +179,8 @@ def test_a_timeout_range_that_never_elects_a_leader_stops_after_the_pilot_trials
     them, all of the range beside them."""
     monkeypatch.setattr(sys.modules[answers.__module__], "PILOT", 4)
     words = "--range 150-150 20-30 --heartbeat-ms 5 --latency-ms 2 2.5 --trials 8"
-    _, sweep, (given, *_) = parse_request("raft_elections", words.split())
+    _, sweep, request = parse_request("raft_elections", words.split())
+    given = request.script.namespace(request.options)
     sweep = msgspec.structs.replace(sweep, after_us=1_000_000)
     finished = run_sweep(sweep, tmp_path, "local")
     digest_of, found = finished.digest(), finished.ordered()

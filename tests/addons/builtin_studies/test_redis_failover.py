@@ -31,7 +31,7 @@ def studied(directory: Path, *options: str) -> StudyResults:
 
 @pytest.fixture(scope="module")
 def answers(tmp_path_factory: pytest.TempPathFactory) -> list[Answer]:
-    options = ("--cut", "4s", "14s", "--rate", "2", "--seeds", "1")
+    options = ("--durations", "4s", "14s", "--rate", "2", "--seeds", "1")
     found = studied(tmp_path_factory.mktemp("redis"), *options)
     assert found.page.answer.startswith("In a partition of 14 s, Redis lost up")
     assert "redis_failover" in found.page.figures
@@ -56,7 +56,8 @@ def test_a_partition_shorter_than_the_failover_loses_no_writes(
 
 
 @pytest.mark.parametrize(
-    ("option", "value", "field"), [("--cut", "soon", "durations"), ("--quorum", "9", "quorum")]
+    ("option", "value", "field"),
+    [("--durations", "soon", "durations"), ("--quorum", "9", "quorum")],
 )
 def test_an_invalid_option_is_rejected_before_anything_is_written(
     option: str, value: str, field: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
@@ -94,7 +95,7 @@ def test_an_invalid_option_gives_a_single_line_error_and_exit_code_2(tmp_path: P
 def test_simulated_lost_writes_match_real_redis_within_8_percent(tmp_path: Path) -> None:
     """Redis 7.0.15, cut for 20 s: 368 to 432 with clients beside their nodes (5 runs), 607 with
     clients outside of the cut."""
-    found = studied(tmp_path, "--cut", "20s", "--min-replicas", "0", "--seeds", "2")
+    found = studied(tmp_path, "--durations", "20s", "--min-replicas", "0", "--seeds", "2")
     lost = {one["placement"]: one for one in found.answers if one.measure == "lost"}
     for placement, real in (("beside", 398), ("outside", 607)):
         assert lost[placement]["measured"] == real

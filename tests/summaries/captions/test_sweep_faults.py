@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
+from capray.commands.support.sweeps.sweep_options import SweepOptions
+from capray.commands.support.sweeps.sweep_request import SweepRequest
 from capray.commands.sweep_progress_and_report import sweep_and_report
-from capray.ray_actors.engines.engine import EngineConfig
 from capray.summaries.captions.sweep_faults import describe_sweep_faults
 from capray.sweep.grid import Sweep, sweep_from_dict, sweep_to_dict
 
@@ -59,7 +60,7 @@ def test_the_faults_of_an_imported_run_are_described_in_words() -> None:
 
 def told(asked: Sweep, folder: Path, capsys: pytest.CaptureFixture[str]) -> tuple[str, str]:
     """What the terminal and the page say."""
-    sweep_and_report(asked, folder, EngineConfig(engine="local"), False, "")
+    sweep_and_report(SweepRequest(asked, SweepOptions(engine="local")), folder)
     return " ".join(capsys.readouterr().out.split()), (folder / "report.html").read_text()
 
 

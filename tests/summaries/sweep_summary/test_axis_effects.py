@@ -8,7 +8,8 @@ import pytest
 from support.headline_rows import SLOW, S, summary_text
 
 import capray
-from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
+from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
+from capray.commands.support.sweeps.sweep_options import SweepOptions
 from capray.errors import InputWarning, refusing_options
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.sweep_page import prepare_summary_rows
@@ -206,7 +207,7 @@ def test_the_report_begins_with_the_same_table_and_escapes_its_names() -> None:
     assert "<i>" not in page
 
 
-def build_example(changes: SweepChanges, nodes: int, **columns: Any) -> tuple[list[dict], Any]:
+def build_example(changes: SweepOptions, nodes: int, **columns: Any) -> tuple[list[dict], Any]:
     """Return the rows and the manifest of a sweep with one example, after some options."""
     variant = capray.Variant(
         label="zk", policy="zookeeper", settings={"voters": 3}, about={"cap": "CP"}
@@ -221,28 +222,28 @@ def build_example(changes: SweepChanges, nodes: int, **columns: Any) -> tuple[li
 
 @pytest.mark.parametrize(
     "changes",
-    [SweepChanges(), SweepChanges(set=["tick_time=1s"]), SweepChanges(partition="isolate")],
+    [SweepOptions(), SweepOptions(set=["tick_time=1s"]), SweepOptions(partition="isolate")],
 )
 def test_an_example_keeps_its_line_which_replaces_the_count_of_anomalies(changes) -> None:
     point, line = opening(*build_example(changes, 3, linearizable="invalid"))
     assert point == "On 3 nodes, during a 20 s network partition:"
     assert line.endswith("in the minority and 50% in the majority, and was not linearizable.")
-    assert ("(CP)" in line) == (changes == SweepChanges())
+    assert ("(CP)" in line) == (changes == SweepOptions())
 
 
 def test_the_outage_of_observers_stands_beside_that_of_the_voters() -> None:
     outages = {"write_outage_us": 11 * S, "slowest_node_write_outage_us": 30 * S}
-    example = build_example(SweepChanges(), 9, **outages)
+    example = build_example(SweepOptions(), 9, **outages)
     assert "was 11 s on the serving side, and 30 s for the slowest node" in summary_text(*example)
     assert "--set voters=0" in summary_text(*example)
     with refusing_options(["--set"]):
         assert "--set" not in summary_text(*example)
-    assert "voters" not in summary_text(*build_example(SweepChanges(), 3, **outages))
+    assert "voters" not in summary_text(*build_example(SweepOptions(), 3, **outages))
 
 
 def test_the_observers_get_no_sentence_if_no_node_was_slower_than_its_side() -> None:
     outages = {"write_outage_us": 24 * S, "slowest_node_write_outage_us": 24 * S}
-    assert "slowest node" not in summary_text(*build_example(SweepChanges(), 6, **outages))
+    assert "slowest node" not in summary_text(*build_example(SweepOptions(), 6, **outages))
 
 
 def test_an_example_that_an_option_makes_equal_to_another_configuration_runs_once() -> None:
@@ -254,4 +255,4 @@ def test_an_example_that_an_option_makes_equal_to_another_configuration_runs_onc
         name="s", variants=variants, grids=[capray.Grid(nodes=[5], durations=["2s"])]
     )
     with pytest.warns(InputWarning, match="run only once"):
-        assert len(apply_sweep_changes(sweep, SweepChanges(set=["fanout=1"])).variants) == 1
+        assert len(apply_sweep_changes(sweep, SweepOptions(set=["fanout=1"])).variants) == 1

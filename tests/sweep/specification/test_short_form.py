@@ -7,9 +7,9 @@ from msgspec.structs import replace
 
 import capray
 from capray import Grid, Sweep, Variant
-from capray.commands.support.sweeps.sweep_axes import SweepAxes
+from capray.commands.support.sweeps.sweep_options import SweepOptions
 from capray.commands.support.trials.trial_options import _read_scenario
-from capray.commands.sweep_command import _load_sweep
+from capray.commands.sweep_command import build_sweep
 from capray.commands.terminal.likely_commands import suggest_options
 from capray.policies import load
 from capray.sweep.grid import points, sweep_from_dict, sweep_to_dict
@@ -36,8 +36,7 @@ def test_a_file_has_the_same_short_form() -> None:
 
 def test_an_option_replaces_one_axis_of_a_short_file(tmp_path) -> None:
     (tmp_path / "mine.toml").write_text(FILE)
-    axes = SweepAxes((), (), (5,))
-    sweep = _load_sweep(tmp_path / "mine.toml", [], "default", None, axes, None, [])
+    sweep = build_sweep(SweepOptions(tmp_path / "mine.toml", nodes=["5"]))
     assert sweep.grids == (Grid(nodes=[5], durations=AXES["durations"]),)
 
 

@@ -152,9 +152,8 @@ def test_imported_real_server_runs_have_the_metrics_in_their_index(tmp_path: Pat
 def test_the_report_omits_the_timeline_of_a_trial_whose_digest_no_longer_matches(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    from capray.commands.sweep_progress_and_report import run_sweep_with_progress
-    from capray.ray_actors.engines.engine import EngineConfig
     from capray.sweep.grid import sweep_from_dict
+    from capray.sweep.run import run_sweep
 
     spec = {
         "seeds": 1,
@@ -163,9 +162,7 @@ def test_the_report_omits_the_timeline_of_a_trial_whose_digest_no_longer_matches
         "variants": [{"label": name, "policy": "abd"} for name in ("kept", "changed")],
         "grids": [{"nodes": [3], "durations": ["0s", "1s"]}],
     }
-    run_sweep_with_progress(
-        sweep_from_dict(spec, "tiny"), tmp_path / "out", EngineConfig(engine="local"), ""
-    )
+    run_sweep(sweep_from_dict(spec, "tiny"), tmp_path / "out", "local")
     trials = tmp_path / "out" / "trials.jsonl"
     lines = trials.read_text().splitlines(True)
     trials.write_text(

@@ -8,13 +8,10 @@ from argparse import Action
 from collections.abc import Collection, Iterator, Sequence
 
 
-def omit_own_values(
-    words: Sequence[str], actions: Sequence[Action], shared: Collection[str]
-) -> Iterator[str]:
-    """Yield a script's arguments `words`, with a placeholder for each value that may be private.
+def omit_own_values(words: Sequence[str], actions: Sequence[Action]) -> Iterator[str]:
+    """Yield a script's own arguments `words`, with a placeholder for each value that may be private.
 
-    `actions` are the script's options, and `shared` has the destinations of those that are capray's.
-    Their values stay, and so does a value that the script lists in an option's `choices`.
+    `actions` are the script's options. A value stays only if an option lists it in its `choices`.
     """
     by_flag = {flag: action for action in actions for flag in action.option_strings}
     action = None
@@ -23,8 +20,7 @@ def omit_own_values(
     def show(value: str) -> str:
         if action is None or values_left <= 0:
             return "ARGUMENT"
-        is_public = action.dest in shared or value in map(str, action.choices or ())
-        return value if is_public else action.dest.upper()
+        return value if value in map(str, action.choices or ()) else action.dest.upper()
 
     for word in words:
         flag, value = _split_option(word, by_flag)
@@ -42,11 +38,10 @@ def omit_own_values(
 
 
 def _split_option(word: str, flags: Collection[str]) -> tuple[str, str | None]:
-    """Return the full flag in `word`, or "" if it has none, and the word's value if it has one."""
+    """Return the flag in `word`, or "" if it has none, and the word's value if it has one."""
     typed, equals, value = word.partition("=")
-    matches = [flag for flag in flags if flag.startswith(typed) and typed.strip("-")]
-    if typed in flags or len(matches) == 1:
-        return typed if typed in flags else matches[0], value if equals else None
+    if typed in flags:
+        return typed, value if equals else None
     return (word[:2], word[2:]) if word[:2] in flags else ("", word)
 
 

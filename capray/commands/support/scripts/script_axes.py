@@ -6,7 +6,6 @@ option is applied to the finished sweep, as far as that is safe.
 """
 
 import sys
-from argparse import Namespace
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from inspect import Parameter
@@ -15,9 +14,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.commands.support.options import drop_unset_options
 from capray.commands.support.sweeps.sweep_axes import parse_durations, parse_sizes, split_at_commas
-from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
+from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
+from capray.commands.support.sweeps.sweep_options import AXES, CHANGES, SweepOptions
 from capray.commands.support.sweeps.sweep_settings import replaces_own_setting
 from capray.common.deferred_annotations import parameters_of
 from capray.errors import InputError, refused_because, warn_input
@@ -27,11 +26,6 @@ from capray.scenario.zones import nodes_in_zones, parse_zones
 from capray.sweep.grid import Sweep, Variant, build_trial_scenario, points
 from capray.sweep.specification.selection import matching_variants, select_configurations, sizes_of
 
-AXES = ("policy", "durations", "nodes")
-TRIAL_OPTIONS = (*AXES, *SweepChanges._fields)
-# The options that a script refuses if it has a report of its own, or only an answer of its own.
-FIXED_BY_REPORT = SweepChanges._fields
-FIXED_BY_ANSWER = ("grid", "partition")
 AxisValues = Mapping[str, tuple[Any, ...]]
 
 
@@ -51,34 +45,24 @@ def refuse_changes(options: Sequence[str], source: str | None = None) -> dict[st
     return dict.fromkeys(options, reason)
 
 
-def destination_of(axis: str) -> str:
-    """Return the attribute that holds an option's arguments. A script may use `axis` itself."""
-    return f"axis_{axis}"
-
-
 def parse_axis_values(
-    given: Namespace, accepted: Sequence[str], build_stock: Callable[[], Sweep]
+    options: SweepOptions, refused: Sequence[str], build_stock: Callable[[], Sweep]
 ) -> AxisValues:
-    """Return the values of the options that the user gave, or raise InputError.
+    """Return the values of `--policy`, `--durations` and `--nodes`, or raise InputError.
 
-    `accepted` lists the options that the script accepts, and `build_stock` returns its sweep
-    without them.
+    `refused` lists the options that the script refuses, and `build_stock` returns its sweep without
+    the three options.
     """
     parsers: dict[str, Callable[[Sequence[str]], tuple[Any, ...]]] = {
         "policy": lambda texts: _split_unless_label(texts, build_stock),
         "durations": parse_durations,
         "nodes": parse_sizes,
     }
-    typed = {axis: getattr(given, destination_of(axis), None) for axis in AXES}
-    if not typed["nodes"] and (total := nodes_in_zones(parse_zones(changes_of(given).zones))):
-        typed["nodes"] = [str(total)] if "nodes" in accepted else None
+    typed = {axis: getattr(options, axis) for axis in AXES}
+    total = nodes_in_zones(parse_zones(options.zones))
+    if total and not options.nodes and "nodes" not in refused:
+        typed["nodes"] = [str(total)]
     return {axis: parsers[axis](texts) for axis, texts in typed.items() if texts}
-
-
-def changes_of(given: Namespace) -> SweepChanges:
-    """Return the values of `--set`, `--grid` and the other options that change a finished sweep."""
-    typed = {name: getattr(given, destination_of(name), None) for name in SweepChanges._fields}
-    return SweepChanges(**drop_unset_options(**typed))
 
 
 def _split_unless_label(texts: Sequence[str], build_stock: Callable[[], Sweep]) -> tuple[str, ...]:
@@ -108,37 +92,36 @@ def build_with_axes(
     build: Callable[..., Sweep],
     build_stock: Callable[[], Sweep],
     values: AxisValues,
-    changes: SweepChanges,
+    options: SweepOptions,
     has_answer: bool,
-    seeds: int | None = None,
     on_request: Mapping[str, Sequence[Variant]] = {},
     source: str | None = None,
 ) -> Sweep:
-    """Return the sweep that `build` describes for these values, with the changes applied.
+    """Return the sweep that `build` describes for these values, with the other options applied.
 
-    `seeds` is the value of `--seeds`, and `source` is as in `advise_editing`. Raises InputError if an
-    option cannot be applied, or if a trial would be invalid.
+    `source` is as in `advise_editing`. Raises InputError if an option cannot be applied, or if a trial
+    would be invalid.
     """
     received = received_by(build, values)
     if on_request and "policy" in received:
         raise InputError("study: `on_request` needs a `sweep` without the parameter `policy`")
     sweep = build(**received) if received else build_stock()
-    if not (values or changes.flags):
+    if not (values or options.given(CHANGES)):
         return sweep
     replace(sweep, seeds=1, until=None).validate()  # The options may yet make the sweep smaller.
     others = {axis: values[axis] for axis in values if axis not in received}
     sweep = select_configurations(sweep, others.pop("policy", ()), on_request)
     for axis, own in others.items():
         sweep = _replace_in_grid(sweep, axis, own)
-    for pair in changes.set:
+    for pair in options.set:
         if has_answer and replaces_own_setting(sweep, pair):
             reason = f"the script chooses that setting. {advise_editing(source)}"
             raise refused_because("--set", pair, reason)
-    if changes.keys is not None and _has_timed_requests(sweep):
-        raise refused_because("keys", changes.keys, "the script's timed requests name their keys")
-    if seeds is not None and not sweep.until:  # The limit on trials applies before the long steps.
-        sweep = replace(sweep, seeds=seeds)
-    sweep = apply_sweep_changes(sweep, changes)
+    if options.keys is not None and _has_timed_requests(sweep):
+        raise refused_because("keys", options.keys, "the script's timed requests name their keys")
+    if options.seeds is not None and not sweep.until:
+        sweep = replace(sweep, seeds=options.seeds)  # The next step applies the limit on trials.
+    sweep = apply_sweep_changes(sweep, options)
     for point in points(sweep):
         build_trial_scenario(sweep, point, sweep.first_seed)
     if flags := " and ".join(f"--{axis}" for axis in others):

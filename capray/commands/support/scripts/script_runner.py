@@ -1,8 +1,7 @@
-"""Run an experiment script or a study from its command line.
+"""`run_sweep_script`, which turns a script's study and its command line into a request.
 
-`run_sweep_script` is the public entry, and `capray experiment` uses the same steps. They parse the
-options, build the sweep, and let one of the reports in `script_reports.py` run it. A function that
-builds a sweep becomes a `Study` first, so every script takes the same path.
+A script that passes a sweep or a function gets a `Study` first, so every script takes the same path.
+`capray experiment` uses `build_study_request` too.
 """
 
 import sys
@@ -14,28 +13,30 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.commands.support.scripts.experiment_script_cli import (
-    SEED_OPTIONS,
-    ScriptRequest,
-    add_result_options,
-    declare_options,
-    main,
-    parser,
-)
+from capray.commands.execute_sweep import execute_sweep
 from capray.commands.support.scripts.script_axes import (
-    TRIAL_OPTIONS,
     AxisValues,
     build_with_axes,
-    changes_of,
-    destination_of,
     parse_axis_values,
     received_by,
     refuse_changes,
 )
-from capray.commands.support.scripts.script_reports import OwnReport, StandardReport, report_of
+from capray.commands.support.scripts.script_parser import ScriptParser, script_name
+from capray.commands.support.sweeps.sweep_options import (
+    BEYOND_STOCK,
+    CHANGES,
+    SEED_OPTIONS,
+    TRIAL_OPTIONS,
+    SweepOptions,
+    flag_of,
+)
+from capray.commands.support.sweeps.sweep_request import ScriptOptions, SweepRequest
+from capray.commands.terminal.exit_status import exit_on_error
 from capray.commands.terminal.uncaught_errors import shorten_uncaught_errors
-from capray.errors import InputError
-from capray.sweep.grid import Omitted, Sweep
+from capray.common.theme import join_names
+from capray.errors import InputError, unknown_name, warn_input
+from capray.ray_actors.engines.engine import ENGINES, REAL
+from capray.sweep.grid import Omitted, Sweep, apply_seed_stopping_options
 from capray.sweep.results import Results
 from capray.sweep.specification.plain_script import builder_of
 from capray.sweep.specification.study_registry import (
@@ -45,6 +46,8 @@ from capray.sweep.specification.study_registry import (
 )
 from capray.sweep.study_framework.scripts import name_of_study
 from capray.sweep.study_framework.study import Study
+
+FIXED_BY_ANSWER = ("grid", "partition")  # A script with an answer of its own refuses these options.
 
 
 def run_sweep_script(
@@ -100,21 +103,13 @@ def run_sweep_script(
         )
     if isinstance(build_sweep, Sweep):
         build_sweep = builder_of(build_sweep)
-    finished: list[Path] = []
-
-    def script() -> None:
+    with exit_on_error(script_name()):
         study = build_sweep if isinstance(build_sweep, Study) else _study_of(build_sweep)
-        name = name_of_study(study) if isinstance(report_of(study), OwnReport) else ""
+        name = "" if study.is_any_sweep else name_of_study(study)
         study = study._replace(answer=answer or study.answer, table=table or study.table)
-        finished.append(run_parsed_study(study, *parse_study_options(study, name, description)))
-
-    try:
-        main(script)
-    except SystemExit:
-        if not finished:
-            raise
+        directory = execute_sweep(build_study_request(study, name, description))
     shorten_uncaught_errors(Path(sys.argv[0]).name)
-    return Results(finished[0])
+    return Results(directory)
 
 
 class _FunctionStudy(Study):
@@ -136,39 +131,73 @@ def _study_of(build_sweep: Callable[..., Sweep]) -> Study:
     return _FunctionStudy("", sweep, seeds=scales, engine="actors")
 
 
-def parse_study_options(
+def build_study_request(
     study: Study, name: str, description: str | None, words: Sequence[str] | None = None
-) -> tuple[Sweep, ScriptRequest]:
-    """Parse the command line of the study `name`, and return its sweep and the request.
+) -> SweepRequest:
+    """Parse the command line of the study `name`, and return its request.
 
-    `words` defaults to the process's arguments. Raises InputError for invalid input.
+    `name` is empty for a study that only the running script needs to find. `words` defaults to the
+    process's arguments. Raises InputError for invalid input.
     """
-    report = report_of(study)
-    is_standard = isinstance(report, StandardReport)
-    is_function = isinstance(study, _FunctionStudy)
-    options = parser(description or "", study.engine, is_standard and not is_function, study.seeds)
-    study.options(options)
-    add_result_options(options)
-    refused = refuse_changes(report.refused_options, _source_of(name))
-    options.add_axes({**refused, **study.fixed}, study.spellings)
-    if options.parse_args(words).engine == "mixed":
-        options.set_defaults(on_actors=study.on_actors)
-    request = options.parse_request(words)
-    given = request.options
-    if is_function:
-        given.own_question = given.until_interval is None
-        request = request._replace(ignores_seeds=True)
-    unset = dict.fromkeys([*SEED_OPTIONS, *map(destination_of, TRIAL_OPTIONS)])
-    stock = request._replace(options=Namespace(**vars(given) | unset | {"own_question": True}))
+    options, script, command = _build_parser(study, name, description).parse_command_line(words)
+    if options.engine == "mixed" and options.on_actors is None:
+        options = options._replace(on_actors=study.on_actors)
+    sweep, given, axes = _build_study_sweep(study, name, options, script)
+    stock = options.without(BEYOND_STOCK)
 
-    def build(asked: ScriptRequest) -> tuple[Sweep, AxisValues]:
-        built, values = _build_study_sweep(study, name, asked)
-        sweep = built if is_function else replace(built, study="" if is_standard else name)
-        sweep.validate()
-        return sweep, values
+    def call(hook: Callable[[Namespace], None] | None) -> None:
+        if hook is not None:
+            hook(given, **received_by(hook, axes))
 
-    sweep, values = build(request)
-    return sweep, request._replace(axis_values=values, build_stock=cache(lambda: build(stock)[0]))
+    keeps_answer = _keeps_answer(study, options)
+    return SweepRequest(
+        sweep,
+        options,
+        command,
+        build_stock=cache(lambda: _build_study_sweep(study, name, stock, script)[0]),
+        script=script,
+        ignores_seeds=isinstance(study, _FunctionStudy),
+        has_own_report=not study.is_any_sweep,
+        answer=study.answer if keeps_answer else None,
+        table=study.table if keeps_answer else None,
+        before=partial(call, study.before),
+        after=partial(call, study.after),
+    )
+
+
+def _build_parser(study: Study, name: str, description: str | None) -> ScriptParser:
+    """Return a study's parser, which refuses the options that would make its report wrong."""
+    if unknown := [option for option in study.fixed if option not in TRIAL_OPTIONS]:
+        raise unknown_name("fixed", unknown[0], TRIAL_OPTIONS)
+    has_answer = study.answer or study.table
+    if has_answer and not study.is_any_sweep:
+        raise InputError(
+            "study: `answer` and `table` belong to the standard report. A study with `answers`, "
+            "`page` or `row_of` sets those fields of its Page instead"
+        )
+    refused = FIXED_BY_ANSWER if has_answer else () if study.is_any_sweep else CHANGES
+    offers_real = study.is_any_sweep and not isinstance(study, _FunctionStudy)
+    parser = ScriptParser(
+        description,
+        scales=study.seeds,
+        engines=(*ENGINES, REAL) if offers_real else ENGINES,
+        fixed={**refuse_changes(refused, _source_of(name)), **study.fixed},
+    )
+    parser.set_defaults(engine=study.engine)
+    study.options(parser)
+    return parser
+
+
+def _keeps_answer(study: Study, options: SweepOptions) -> bool:
+    """Return whether a study's own answer holds under these options, and say so if it does not."""
+    # A setting that the script chooses itself was refused, so its answer holds after `--set`.
+    flags = [flag_of(name) for name in options.given(CHANGES) if name != "set"]
+    if flags and (study.answer or study.table):
+        warn_input(
+            f"{join_names(flags)} changed the trials that the script's own answer assumes, so "
+            "the general summary replaces that answer"
+        )
+    return not flags
 
 
 def _source_of(name: str) -> str | None:
@@ -176,45 +205,37 @@ def _source_of(name: str) -> str | None:
     return getattr(import_study_module(name), "__file__", None) if name else None
 
 
-def _build_study_sweep(study: Study, name: str, request: ScriptRequest) -> tuple[Sweep, AxisValues]:
-    """Return a study's sweep and the values of its axes, and give the options their seeds."""
-    given = request.options
-    requested_seeds = given.seeds
-    given.seeds = study.seeds[given.scale] if requested_seeds is None else requested_seeds
+def _build_study_sweep(
+    study: Study, name: str, options: SweepOptions, script: ScriptOptions
+) -> tuple[Sweep, Namespace, AxisValues]:
+    """Return a study's sweep, and the options and the axes that the study's functions receive."""
+    seeds = study.seeds[options.scale] if options.seeds is None else options.seeds
+    given = script.namespace(options._replace(seeds=seeds))
+    given.own_question = not (script.changed or options.given(SEED_OPTIONS))
     build = partial(study.sweep, given)
     build_stock = cache(build)
-    with convert_study_errors_to_input_errors(name), declare_options(request):
-        values = parse_axis_values(given, request.accepted_options, build_stock)
-        built = build_with_axes(
-            build,
-            build_stock,
-            values,
-            changes_of(given),
-            bool(study.answer or study.table),
-            requested_seeds,
-            study.on_request,
-            _source_of(name),
+    has_answer = bool(study.answer or study.table)
+    with convert_study_errors_to_input_errors(name), script.declared():
+        axes = parse_axis_values(options, script.refused, build_stock)
+        sweep = build_with_axes(
+            build, build_stock, axes, options, has_answer, study.on_request, _source_of(name)
         )
     if isinstance(study, _FunctionStudy):
-        return built if requested_seeds is None else replace(built, seeds=requested_seeds), values
-    if requested_seeds is None and given.scale == "default" and built.seeds is not Omitted.SEEDS:
-        given.seeds = built.seeds  # The study's sweep sets its own number of seeds.
-    if given.scale not in ("default", *built.name.split("-")):
-        built = replace(built, name=f"{given.scale}-{built.name}")
-    return built if built.until else replace(built, seeds=given.seeds), values
-
-
-def run_parsed_study(
-    study: Study, sweep: Sweep, request: ScriptRequest, plots: bool = False
-) -> Path:
-    """Run a study's sweep, write its pages, print its answer, and return the results directory.
-
-    With `plots`, a study without a report of its own gets the standard curves as plot.html.
-    """
-
-    def call(hook: Callable[[Namespace], None] | None) -> None:
-        if hook is not None:
-            hook(request.options, **received_by(hook, request.axis_values))
-
-    call(study.before)
-    return report_of(study, plots).run(sweep, request, partial(call, study.after))
+        sweep = sweep if options.seeds is None else replace(sweep, seeds=options.seeds)
+    else:
+        if (
+            options.seeds is None
+            and options.scale == "default"
+            and sweep.seeds is not Omitted.SEEDS
+        ):
+            given.seeds = seeds = sweep.seeds  # The study's sweep sets its own number of seeds.
+        if options.scale not in ("default", *sweep.name.split("-")):
+            sweep = replace(sweep, name=f"{options.scale}-{sweep.name}")
+        sweep = sweep if sweep.until else replace(sweep, seeds=seeds)
+        sweep = replace(sweep, study="" if study.is_any_sweep else name)
+    sweep.validate()
+    return (
+        apply_seed_stopping_options(sweep, options.until_interval, options.max_seeds),
+        given,
+        axes,
+    )

@@ -5,14 +5,16 @@ import json
 import random
 import subprocess
 import sys
+import traceback
 from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
 
 import capray
-from capray.commands.support.scripts import experiment_script_cli, script_reports
-from capray.commands.support.scripts.script_runner import _study_of, parse_study_options
+from capray.commands import execute_sweep, sweep_progress_and_report
+from capray.commands.support.scripts.script_runner import _study_of, build_study_request
+from capray.commands.support.sweeps.sweep_directory import place_sweep
 from capray.errors import InputError, InputWarning
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.study_framework import scripts
@@ -38,11 +40,12 @@ def receiving(_, *, nodes=(3,), durations=("2s",)):
 
 
 def parse(*words, sweep=receiving, **fields):
-    return parse_study_options(capray.Study("?", sweep, **fields), "", "", words)
+    request = build_study_request(capray.Study("?", sweep, **fields), "", "", words)
+    return request.sweep, request
 
 
 def directory_of(*words, **fields):
-    return experiment_script_cli.apply_script_options(*parse(*words, **fields))[1]
+    return place_sweep(parse(*words, **fields)[1])[1]
 
 
 @pytest.fixture(autouse=True)
@@ -69,9 +72,9 @@ def test_commas_spaces_and_repeated_options_give_the_same_values():
     rng = random.Random(0)
     for _ in range(20):
         values = [f"{rng.randint(1, 5)}s" for _ in range(4)]
-        separators = ["", *rng.choices([",", " ", ", ", " --durations ", " --cut "], k=3)]
+        separators = ["", *rng.choices([",", " ", ", ", " --durations "], k=3)]
         typed = "".join(separator + value for separator, value in zip(separators, values))
-        sweep, _ = parse("--durations", *typed.split(), spellings={"--cut": "durations"})
+        sweep, _ = parse("--durations", *typed.split())
         assert sweep.grids[0].durations == tuple(dict.fromkeys(values))
 
 
@@ -103,34 +106,34 @@ def test_a_mistyped_declaration_is_refused():
         parse(fixed={"node": "the question is about three nodes"})
 
 
-def test_own_options_and_released_abbreviations_keep_their_meaning():
+def test_an_own_option_replaces_only_the_option_of_the_same_name():
     def options(parser):
         parser.add_argument("--nodes", type=int)
+        parser.add_argument_group("Files").add_argument("--keys")
         parser.add_argument("--policy-file")
-        parser.add_argument("--keys")
-        parser.add_argument("--settle")
 
-    sweep, (given, *_) = parse("--keys", "a", "--set", "b", options=options)
-    assert (sweep.base, given.keys, given.settle) == (SWEEP.base, "a", "b")
-
-    sweep, (given, *_) = parse("--nodes", "9", "--policy", "x", "--d", options=options)
-    assert sweep.grids == SWEEP.grids
-    assert (given.nodes, given.policy_file, given.dashboard) == (9, "x", True)
-    assert parse("--p=spread")[1].options.placement == "spread"
+    received = []
+    typed = "--keys a --nodes 9 --policy crdt"
+    sweep, request = parse(*typed.split(), options=options, before=received.append)
+    request.before()
+    assert (sweep.base, sweep.grids) == (SWEEP.base, SWEEP.grids)
+    assert [it.label for it in sweep.variants] == ["crdt"]
+    assert [(it.keys, it.nodes, it.policy_file) for it in received] == [("a", 9, None)]
 
 
-@pytest.mark.parametrize(
-    ("typed", "name"), [("--seed", "seeds"), ("--se", "seeds"), ("--node", "nodes_per_actor")]
-)
-def test_a_misleading_abbreviation_gets_a_note(typed, name):
-    with pytest.warns(InputWarning, match=f"{typed} was read as --{name.replace('_', '-')}"):
-        _, (given, *_) = parse(typed, "4")
-    assert getattr(given, name) == 4
+@pytest.mark.parametrize("fields", [{}, {"answers": list}], ids=["standard report", "own report"])
+def test_at_most_four_frames_lie_between_a_script_and_run_sweep(fields, monkeypatch):
+    def stop(*_, **__):
+        sys.exit([frame.name for frame in traceback.extract_stack()[:-1]])
 
-
-def test_nodes_is_no_abbreviation_in_a_parser_without_axes():
-    with pytest.raises(InputError, match="no option --nodes"):
-        experiment_script_cli.parser("").parse_args(["--nodes", "4"])
+    study = capray.Study("?", receiving, **fields)
+    monkeypatch.setattr(sys.modules[__name__], "STUDY", study, raising=False)
+    monkeypatch.setattr(sys, "argv", ["mine.py", "--engine=local"])
+    monkeypatch.setattr(sweep_progress_and_report, "run_sweep", stop)
+    with pytest.raises(SystemExit) as ended:
+        capray.run_sweep_script(study)
+    frames = ended.value.code
+    assert len(frames[frames.index("run_sweep_script") :]) <= 4
 
 
 def test_stock_values_share_the_stock_directory():
@@ -180,14 +183,14 @@ def test_a_refused_change_gets_its_reason_or_the_right_option(typed, fields, mes
 
 
 def test_a_change_replaces_the_answer_with_the_general_summary(monkeypatch):
-    extras = []
+    requests = []
     monkeypatch.setattr(
-        script_reports, "sweep_and_report", lambda *_, extra, **__: extras.append(extra)
+        execute_sweep, "sweep_and_report", lambda request, _: requests.append(request)
     )
     run_script(monkeypatch, "--durations=3s", answer=str)
     run_script(monkeypatch, "--keys=3", answer=str)
     run_script(monkeypatch, "--policy=ap", "--set=fanout=1", answer=str)
-    assert [extra.answer for extra in extras] == [str, None, str]
+    assert [request.answer for request in requests] == [str, None, str]
 
 
 def run_script(monkeypatch, *words, **functions):
@@ -196,7 +199,7 @@ def run_script(monkeypatch, *words, **functions):
 
 
 def test_further_seeds_extend_the_directory_of_a_plain_script(monkeypatch):
-    monkeypatch.setattr(script_reports, "sweep_and_report", lambda *_, **__: None)
+    monkeypatch.setattr(execute_sweep, "sweep_and_report", lambda *_, **__: None)
     stock, more, changed = (
         run_script(monkeypatch, *typed.split()).path
         for typed in ("", "--seeds 2", "--durations 3s")
@@ -312,4 +315,4 @@ def test_the_main_sweep_survives_the_deletion_of_a_scale_and_of_its_notes():
 
 def test_a_function_keeps_the_study_that_its_sweep_names():
     study = _study_of(lambda _: replace(SWEEP, study="pacelc"))
-    assert parse_study_options(study, "", "", [])[0].study == "pacelc"
+    assert build_study_request(study, "", "", []).sweep.study == "pacelc"

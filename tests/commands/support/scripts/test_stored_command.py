@@ -8,8 +8,7 @@ import pytest
 from support.embedded_data import extract_embedded_data
 from support.git_project import list_files, write_files
 
-from capray.commands.support.options import command_line
-from capray.commands.support.scripts.experiment_script_cli import parser
+from capray.commands.support.scripts.script_parser import ScriptParser
 
 STUDY = """
 import capray
@@ -71,12 +70,12 @@ def test_no_stored_file_has_the_token_or_the_folder(tmp_path, out, nodes, exit_c
 @pytest.mark.parametrize(
     ("typed", "stored"),
     [
-        ("--token x --seeds 2 --fresh", "--token TOKEN --seeds 2 --fresh"),
-        ("--tok=x -tx -t x", "--token=TOKEN -tTOKEN -t TOKEN"),
-        ("--keys-of a -1 --nodes 3 5", "--keys-of KEYS_OF KEYS_OF --nodes 3 5"),
+        ("--token x --seeds 2 --fresh", "--seeds 2 --fresh --token TOKEN"),
+        ("--token=x -tx -t x", "--token=TOKEN -tTOKEN -t TOKEN"),
+        ("--keys-of a -1 --nodes 3 5", "--nodes 3 --nodes 5 --keys-of KEYS_OF KEYS_OF"),
         ("--seeds 2 x --mode fast", "--seeds 2 ARGUMENT --mode fast"),
         ("--seeds=2 -- --x", "--seeds=2 ARGUMENT ARGUMENT"),
-        ("--addr=ray://a:1 --address b:1", "--address ADDRESS --address ADDRESS"),
+        ("--address=ray://a:1 --address b:1", "--address ADDRESS --address ADDRESS"),
         ("--address auto", "--address auto"),
         ("--out {here}/r --set a={here}/a.csv,{here}/b.csv", "--out r --set a=a.csv,b.csv"),
         ("--out={here.parent}/r", "--out=.../r"),
@@ -86,11 +85,10 @@ def test_no_stored_file_has_the_token_or_the_folder(tmp_path, out, nodes, exit_c
 def test_the_stored_command_has_placeholders(tmp_path, monkeypatch, typed, stored):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "argv", [str(tmp_path / "s.py")])
-    options = parser("")
-    options.add_argument("-t", "--token")
+    options = ScriptParser("")
+    options.add_argument_group("Access").add_argument("-t", "--token")
     options.add_argument("--keys-of", nargs="+")
     options.add_argument("--mode", choices=["fast", "slow"])
     options.add_argument("first", nargs="?")
-    options.add_axes()
-    request = options.parse_request([word.format(here=tmp_path) for word in typed.split()])
-    assert command_line(request.public_words) == f"s.py {stored}"
+    *_, command = options.parse_command_line([word.format(here=tmp_path) for word in typed.split()])
+    assert command == f"s.py {stored}"

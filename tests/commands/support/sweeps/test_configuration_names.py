@@ -9,7 +9,8 @@ from msgspec.structs import replace
 from capray import Grid, Sweep, Variant
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
 from capray.commands.support.sweeps.sweep_axes import SweepAxes, sweep_over_axes
-from capray.commands.support.sweeps.sweep_changes import SweepChanges, apply_sweep_changes
+from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
+from capray.commands.support.sweeps.sweep_options import SweepOptions
 
 
 def built_in(policy):
@@ -17,7 +18,7 @@ def built_in(policy):
 
 
 def names(sweep, **changes):
-    changed = apply_sweep_changes(sweep, SweepChanges(**changes))
+    changed = apply_sweep_changes(sweep, SweepOptions(**changes))
     assert [it.label for it in changed.variants] == [it.label for it in sweep.variants]
     return [variant.name_at(5) for variant in changed.variants]
 
@@ -95,7 +96,7 @@ def test_a_name_from_a_script_is_replaced_if_it_may_state_a_replaced_value(
 
 def test_a_renamed_configuration_is_no_longer_an_example_of_its_class():
     sweep = Sweep(name="mine", variants=[ONE], grids=[Grid(nodes=[5], durations=["5s"])])
-    changed = apply_sweep_changes(sweep, SweepChanges(grid=["read_consistency=ONE,QUORUM"]))
+    changed = apply_sweep_changes(sweep, SweepOptions(grid=["read_consistency=ONE,QUORUM"]))
     assert changed.variants[0].about == {"cap": ""}
 
 

@@ -5,10 +5,11 @@ from itertools import product
 import pytest
 from support.command_line import run_cli
 
-from capray.commands import sweep_command, sweep_progress_and_report
-from capray.commands.support.scripts.experiment_script_cli import apply_script_options
-from capray.commands.support.scripts.script_runner import parse_study_options
-from capray.commands.support.sweeps.sweep_axes import parse_sweep_axes
+from capray.commands import execute_sweep
+from capray.commands.support.scripts.script_runner import build_study_request
+from capray.commands.support.sweeps.sweep_directory import place_sweep
+from capray.commands.support.sweeps.sweep_options import SweepOptions
+from capray.commands.sweep_command import build_sweep
 from capray.errors import InputError
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.study_framework.scripts import load_script
@@ -20,8 +21,7 @@ grids = [{ nodes = [3], durations = ["1s"] }, { nodes = [9], durations = ["1s"],
 
 
 def sweep_with(policy=(), durations=(), nodes=(), file=None):
-    axes = parse_sweep_axes(policy, durations, nodes)
-    return sweep_command._load_sweep(file, [], "default", None, axes, zones=None, grid=[])
+    return build_sweep(SweepOptions(file, policy, durations, nodes))
 
 
 def grid_of(sweep):
@@ -40,11 +40,11 @@ def grid_of(sweep):
 def test_the_cap_classes_run_the_trials_of_their_script(options, monkeypatch, capsys, tmp_path):
     asked = []
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sweep_progress_and_report, "sweep_and_report", lambda *it: asked.append(it))
+    monkeypatch.setattr(execute_sweep, "sweep_and_report", lambda *it: asked.append(it))
     run_cli(monkeypatch, capsys, "sweep", *options.split())
-    script = parse_study_options(load_script("cap_tradeoff").STUDY, "", None, options.split())
-    [(sweep, directory, *_)] = asked
-    assert (sweep, directory) == apply_script_options(*script)
+    script = build_study_request(load_script("cap_tradeoff").STUDY, "", None, options.split())
+    [(request, directory)] = asked
+    assert (request.sweep, directory) == place_sweep(script)
 
 
 def test_the_single_server_is_selected_by_its_policy():

@@ -1,0 +1,245 @@
+"""Parse the command line of an experiment script.
+
+A script declares its own options with argparse. The words that belong to the options of
+`capray sweep` go to that command's parser instead, so both read them in the same way.
+"""
+
+import sys
+from argparse import SUPPRESS, Action, ArgumentParser
+from collections import deque
+from collections.abc import Collection, Mapping, Sequence
+from contextvars import ContextVar
+from pathlib import Path
+from typing import Any, NoReturn
+
+import typer
+
+from capray.commands.support.help_examples import (
+    describe_option,
+    format_option_row,
+    format_sweep_sections,
+)
+from capray.commands.support.options import command_line
+from capray.commands.support.scripts.public_arguments import omit_own_values
+from capray.commands.support.sweeps.sweep_hints import suggest_sweep_option
+from capray.commands.support.sweeps.sweep_options import (
+    AXES,
+    TRIAL_OPTIONS,
+    SweepOptions,
+    flag_of,
+)
+from capray.commands.support.sweeps.sweep_request import ScriptOptions
+from capray.commands.terminal.usage_errors import describe_usage_error, is_usage_error
+from capray.common.vocabulary import nearest_names
+from capray.errors import (
+    InputError,
+    ask_if_meant,
+    invalid_value,
+    refused_because,
+    warn_input,
+)
+from capray.ray_actors.engines.engine import ENGINES
+
+SCALES = ("ci", "default", "full")
+NOT_FOR_SCRIPTS = ("spec", "config", "measure", "open", "database", "server_path")
+# The help of the options whose meaning in a script is narrower than in `capray sweep`.
+SCRIPT_HELP = {
+    "policy": "Run only these configurations, given by policy or by label.",
+    "durations": "The durations of the fault, such as 5s,30s or the range 2s..120s:2s.",
+    "scale": "The size of the experiment. The scale ci runs only a few trials.",
+    "seeds": "The number of seeds for each grid point. The script sets the default.",
+}
+# The command through which a built-in script runs, such as `capray experiment locks`, or "".
+TYPED_COMMAND: ContextVar[str] = ContextVar("TYPED_COMMAND", default="")
+
+
+def script_name() -> str:
+    """Return what the user typed to start the running script."""
+    return TYPED_COMMAND.get() or Path(sys.argv[0]).name
+
+
+class ScriptParser(ArgumentParser):
+    """The parser to which a script adds its own options.
+
+    An option of the script replaces the option of `capray sweep` that has the same flag.
+    `set_defaults` works for both kinds, as in `set_defaults(engine="tasks")`.
+
+    Attributes:
+        choices: The values that the script accepts for `--scale` and `--engine`.
+        fixed: The options that the script refuses, each with the reason.
+        ignored: The options that have no effect on the script, each with the reason.
+        own_actions: The script's own options.
+    """
+
+    def __init__(
+        self,
+        description: str | None,
+        *,
+        scales: Collection[str] = SCALES,
+        engines: Collection[str] = ENGINES,
+        fixed: Mapping[str, str] = {},
+        ignored: Mapping[str, str] = {},
+    ) -> None:
+        self.choices = {"scale": scales, "engine": engines}
+        self.fixed = fixed
+        self.ignored = ignored
+        self.own_actions: list[Action] = []
+        super().__init__(script_name(), description=description, add_help=False, allow_abbrev=False)
+        self._record_options_of(self)
+        self.add_argument("-h", "--help", action="help", help="Show this message and exit.")
+
+    def _record_options_of(self, container: Any) -> Any:
+        """Make this parser or a group in it list its options, which argparse keeps to itself."""
+        add_argument = container.add_argument
+
+        def add_and_record(*args: Any, **kwargs: Any) -> Action:
+            self.own_actions.append(add_argument(*args, **kwargs))
+            return self.own_actions[-1]
+
+        container.add_argument = add_and_record
+        return container
+
+    def add_argument_group(self, *args: Any, **kwargs: Any) -> Any:
+        return self._record_options_of(super().add_argument_group(*args, **kwargs))
+
+    def add_mutually_exclusive_group(self, **kwargs: Any) -> Any:
+        return self._record_options_of(super().add_mutually_exclusive_group(**kwargs))
+
+    def parse_command_line(
+        self, words: Sequence[str] | None = None
+    ) -> tuple[SweepOptions, ScriptOptions, str]:
+        """Return the options of `capray sweep`, those of the script, and the command to store.
+
+        `words` defaults to the process's arguments. Raises InputError for an invalid option.
+        """
+        command = self._build_sweep_command()
+        takes_value = {flag_of(it.name): not it.is_flag for it in command.params}
+        sweep_words, own_words = _divide(sys.argv[1:] if words is None else words, takes_value)
+        own, unknown = self.parse_known_args(own_words)
+        if unknown:
+            self._refuse_unknown(unknown, takes_value)
+        try:
+            options = command.invoke(command.make_context(self.prog, list(sweep_words)))
+        except Exception as error:
+            if not is_usage_error(error):
+                raise
+            raise InputError(describe_usage_error(error, sweep_words, ())) from None
+        options = self._restrict(options)
+        offered = [it.name for it in command.params if it.name not in self.fixed]
+        actions = [it for it in self.own_actions if it.dest in own]
+        values = vars(own)
+        script = ScriptOptions(
+            values={name: values[name] for name in values if name not in self._sweep_defaults()},
+            own={_flag(it): values[it.dest] for it in actions},
+            changed={_flag(it): values[it.dest] for it in actions if values[it.dest] != it.default},
+            refused=[name for name in TRIAL_OPTIONS if name not in offered],
+        )
+        public_words = [*sweep_words, *omit_own_values(own_words, self.own_actions)]
+        return options, script, command_line(public_words)
+
+    def _build_sweep_command(self) -> Any:
+        """Return the parser of `capray sweep`, with only the options that this script offers."""
+        app = typer.Typer(add_completion=False)
+        app.command(add_help_option=False)(SweepOptions)
+        command: Any = typer.main.get_command(app)
+        own_flags = {flag for action in self.own_actions for flag in action.option_strings}
+        command.params = [
+            it
+            for it in command.params
+            if it.name not in NOT_FOR_SCRIPTS and flag_of(it.name) not in own_flags
+        ]
+        for option in command.params:
+            option.help = SCRIPT_HELP.get(option.name, option.help)
+            if option.name in self.choices:
+                option.metavar = "|".join(self.choices[option.name])
+            option.default = self._sweep_defaults().get(option.name, option.default)
+        return command
+
+    def _sweep_defaults(self) -> dict[str, Any]:
+        """Return the defaults that `set_defaults` has given to options of `capray sweep`."""
+        names = set(SweepOptions._fields) - {action.dest for action in self.own_actions}
+        return {name: it for name in names if (it := self.get_default(name)) is not None}
+
+    def _restrict(self, options: SweepOptions) -> SweepOptions:
+        """Return the options without the ignored ones. Raises InputError for a refused one."""
+        for name in options.given(self.fixed):
+            value = getattr(options, name)
+            typed = " ".join(value) if isinstance(value, list) else value
+            raise refused_because(name.replace("_", "-"), typed, self.fixed[name])
+        for name in options.given(self.ignored):
+            warn_input(f"{flag_of(name)} has no effect, because {self.ignored[name]}")
+        options = options.without(self.ignored)
+        for name, choices in self.choices.items():
+            if getattr(options, name) not in choices:
+                raise invalid_value(name, getattr(options, name), f"one of {', '.join(choices)}")
+        return options
+
+    def _refuse_unknown(self, words: Sequence[str], sweep_flags: Collection[str]) -> NoReturn:
+        typed = words[0].partition("=")[0]
+        hint = ""
+        if typed.startswith("--"):
+            has_grid = "--grid" in sweep_flags and "grid" not in self.fixed
+            advice = suggest_sweep_option(typed) if has_grid else ""
+            flags = [*sweep_flags, *map(_flag, self.own_actions)]
+            hint = f". {advice}" if advice else ask_if_meant(nearest_names(typed, flags))
+        self.error(f"unrecognized arguments: {' '.join(words)}{hint}")
+
+    def error(self, message: str) -> NoReturn:
+        """Raise a one-line InputError instead of printing the usage."""
+        raise InputError(message)
+
+    def format_help(self) -> str:
+        """Return the script's description, and its own options among those of `capray sweep`."""
+        rows = {_flag(it): _describe_action(it) for it in self.own_actions if it.help != SUPPRESS}
+        for option in self._build_sweep_command().params:
+            if option.name not in (*self.fixed, *self.ignored):
+                rows[flag_of(option.name)] = describe_option(option)
+        description = (self.description or "").strip()
+        if typed := TYPED_COMMAND.get():
+            description = description.replace(f"python experiments/{Path(sys.argv[0]).name}", typed)
+        arguments = "".join(
+            f" {it.dest.upper()}" for it in self.own_actions if not it.option_strings
+        )
+        usage = f"Usage: {self.prog} [OPTIONS]{arguments}"
+        parts = [usage, description, format_sweep_sections(rows), self.epilog]
+        return "\n\n".join(filter(None, parts)) + "\n"
+
+
+def _divide(words: Sequence[str], takes_value: Mapping[str, bool]) -> tuple[list[str], list[str]]:
+    """Return the words that belong to the flags of `takes_value`, and all other words.
+
+    A list with spaces becomes a repeated option, which is how Typer reads several values.
+
+    >>> _divide(["--nodes", "3", "9", "--mine", "a"], {"--nodes": True})
+    (['--nodes', '3', '--nodes', '9'], ['--mine', 'a'])
+    """
+    matching: list[str] = []
+    others: list[str] = []
+    rest = deque(words)
+    while rest and rest[0] != "--":
+        word = rest.popleft()
+        if word.partition("=")[0] not in takes_value:
+            others.append(word)
+            continue
+        matching += [word, rest.popleft()] if takes_value.get(word) and rest else [word]
+        while word in map(flag_of, AXES) and rest and not rest[0].startswith("-"):
+            matching += [word, rest.popleft()]
+    return matching, [*others, *rest]
+
+
+def _flag(action: Action) -> str:
+    return max(action.option_strings, key=len, default=action.dest)
+
+
+def _describe_action(action: Action) -> str:
+    """Return a script's own option as a row of the help."""
+    names = action.metavar or "|".join(map(str, action.choices or ())) or action.dest.upper()
+    value = names if isinstance(names, str) else " ".join(names)
+    repeated = " ..." if action.nargs in ("+", "*") else ""
+    has_value = action.option_strings and action.nargs != 0
+    flags = ", ".join(action.option_strings) or value
+    typed = f"{flags} {value}{repeated}" if has_value else flags
+    default = action.default if has_value and action.default != SUPPRESS else None
+    if isinstance(default, list | tuple):
+        default = " ".join(map(str, default))
+    return format_option_row(typed, (action.help or "") % vars(action), default)
