@@ -19,6 +19,7 @@ process, or never.
 """
 
 from array import array
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
@@ -115,13 +116,18 @@ def check_sequential(
 
 
 def ties_in_a_process(ops: Sequence[Operation]) -> bool:
-    """Return whether a process invokes an operation at the instant at which one of its operations
-    completes.
+    """Return whether a process invokes an operation at the instant at which another of its
+    operations completes.
 
     Real-time order treats the two operations as concurrent, although program order does not.
     """
-    ends = {(op.process, op.complete) for op in ops if op.type == "ok"}
-    return any((op.process, op.invoke) in ends for op in ops if op.type != "fail")
+    ends = Counter((op.process, op.complete) for op in ops if op.type == "ok")
+    # An operation that takes no time is among the ends at its own invocation.
+    return any(
+        ends.get((op.process, op.invoke), 0) > (op.type == "ok" and op.complete == op.invoke)
+        for op in ops
+        if op.type != "fail"
+    )
 
 
 # ---- verifying the database's own version order --------------------------------------------------

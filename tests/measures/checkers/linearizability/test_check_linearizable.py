@@ -13,6 +13,7 @@ import time
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from support.exhaustive_search import search_without_reductions
 from support.random_histories import KINDS, random_history
 from support.register_histories import (
@@ -36,6 +37,7 @@ from capray.measures.checkers.linearizability.check import (
 from capray.measures.checkers.linearizability.wing_gong import Search
 from capray.measures.checkers.linearizability.zones import build_value_clusters, check_zones
 from capray.measures.checkers.specs.builtin import MODELS, Call
+from capray.measures.checkers.weak.sequential import ties_in_a_process
 from capray.record.record import Operation
 
 HISTORIES = 20_000 if os.environ.get("CAPRAY_FULL") == "1" else 250
@@ -440,3 +442,13 @@ def test_search_of_20000_set_operations_uses_under_a_tenth_of_the_memory_limit()
     search = Search(ops, MODELS["set"], None)
     assert search.run(100_000) == "valid"
     assert 2**20 < search.held_bytes + search.classes.held_bytes < MEMORY_BYTES / 10
+
+
+def test_a_tie_in_a_process_needs_two_operations() -> None:
+    def ties(*times: tuple[int, int]) -> bool:
+        return ties_in_a_process([replace(write(1, *it), process=0) for it in times])
+
+    assert not ties((5, 5), (6, 7))
+    assert ties((5, 5), (5, 7))
+    assert ties((3, 5), (5, 5))
+    assert ties((5, 5), (5, 5))
