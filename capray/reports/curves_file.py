@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from capray.common.atomic_write import (
     clear_links,
+    make_write_error,
     write_file,
 )
 from capray.common.plain_data import Row
@@ -67,7 +68,7 @@ from capray.summaries.curves.several_results import (
     separate_configurations,
 )
 from capray.summaries.points.curve_dimensions import RESULT, find_dimensions
-from capray.summaries.points.curve_points import STATISTICS
+from capray.summaries.points.curve_points import STATISTICS, is_true_or_false
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.results import LazyRows, Results
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
@@ -129,7 +130,7 @@ class CurvesFigure:
             InputError: An attribute is invalid, or the file cannot be written.
         """
         path = Path(path)
-        if require_figure_format(path, self.width, self.font, self.height) == "html":
+        if prepare_figure_file(path, self.width, self.font, self.height) == "html":
             self._save_page(path)
         elif problem := write_pictures({path: self._draw()}, PictureFormat(self.width, self.font)):
             raise InputError(f"path: {problem}")
@@ -273,13 +274,14 @@ def plot_curves(
     Args:
         results: A results directory or a `Results` object. To compare
             results, pass a list of them, or a mapping from their names in the legend to them.
-        path: The file to write, beside which the numbers are written as CSV. The formats `.html` and
-            `.svg` need no further packages, and `.pdf` and `.png` need the optional extra `png`.
+        path: The file to write, beside which the numbers are written as CSV. A missing directory
+            is created. The formats `.html` and `.svg` need no further packages, and `.pdf` and
+            `.png` need the optional extra `png`.
         metrics: The result columns to plot. By default, each configuration gets a row with the
             availability of each side of the partition, stale reads and lost writes, and the time
             to converge if the replicas of some trial did not converge. The sweep's `measures`
             follow. A metric for which no trial has a value is left out with a note, unless no other
-            remains.
+            remains. `linearizable` is drawn as the fraction of the trials that were linearizable.
         labels: The configurations to plot. By default, all configurations are plotted.
         title: The title of the figure.
         dark: Whether a picture is drawn for a dark background. A page follows the browser.
@@ -288,7 +290,9 @@ def plot_curves(
             then has no caption and no default title, because the paper has its own.
         font: The font family of a picture.
         overlay: Whether the configurations share their panels instead of having a row each. By
-            default they do if `metrics` is given and there are at most six configurations.
+            default they do if `metrics` is given and there are at most six configurations. If the
+            sweep is a full grid of two axes, however, the lines stand for the second axis unless
+            `overlay` is true.
         x: The horizontal axis: `duration`, `nodes`, a name in `Grid.over` or a metric.
         by: The axis whose values become the lines, or `configuration`.
         where: The points to plot, as a value or a list of values for some axes. An example is
@@ -311,8 +315,8 @@ def plot_curves(
     _require_height(height)
     if path is not None:
         require_figure_format(Path(path), width, font, height)
-    metrics = as_list(metrics)
-    labels = as_list(labels)
+    metrics = as_list("metrics", metrics)
+    labels = as_list("labels", labels)
     if isinstance(results, Iterator):
         results = list(results)
     curves = load_curves(
@@ -395,7 +399,11 @@ def load_stored_plot(directory: Path) -> StoredPlot | None:
     return StoredPlot(figure._changed(), arguments)
 
 
-def as_list(names: Iterable[str] | None) -> list[str]:
+def as_list(field: str, names: Iterable[str] | None) -> list[str]:
+    """Return the argument `field` as a list. Refuse a mapping, whose values would be ignored."""
+    if isinstance(names, Mapping):
+        rename = "; to rename a configuration, set `names` of the figure that plot_curves returns"
+        raise invalid_value(field, dict(names), f"a list{rename if field == 'labels' else ''}")
     return [names] if isinstance(names, str) else [] if names is None else list(names)
 
 
@@ -414,16 +422,26 @@ def _require_height(height: float) -> None:
 def require_figure_format(path: Path, width: float, font: str, height: float) -> str:
     """Return the file format that the extension of `path` selects, such as `svg`.
 
-    Raises InputError if the figure cannot be written to that path, or if a width, a font or a
+    Raises InputError if the path is that of a file of the results, or if a width, a font or a
     height is given for an HTML file.
     """
     kind = resolve_file_format(path, "path", drawn_here=True)
-    require_writable(path=path)
     refuse_file_of_results("path", path, path.parent / f"{path.stem}.csv")
     if kind == "html" and (width or font or height):
         raise invalid_value(
             "path", str(path), "a .svg, .pdf or .png file for `height`, `width` and `font`"
         )
+    return kind
+
+
+def prepare_figure_file(path: Path, width: float, font: str, height: float) -> str:
+    """Create the directory of a figure, and return the format as `require_figure_format` does."""
+    kind = require_figure_format(path, width, font, height)
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        raise make_write_error("path", error) from None
+    require_writable(path=path)
     return kind
 
 
@@ -478,7 +496,7 @@ def load_curves(
     if several and (horizontal or (by and by != "result")):
         rows = separate_configurations(rows)
     for metric in filter(None, (*chosen, horizontal)):
-        if statistic != "mean" and any(isinstance(row.get(metric.column), bool) for row in rows):
+        if statistic != "mean" and is_true_or_false(rows, metric.column):
             accepts = f"only mean for {metric.column}, which is true or false"
             raise invalid_value("statistic", statistic, accepts)
     if horizontal:

@@ -22,7 +22,7 @@ from capray.plotting.over_time.time_plotly import plot_time_curves
 from capray.plotting.over_time.time_svg import draw_time_svg
 from capray.record.stored_records import is_real, load_record
 from capray.replica import SECOND
-from capray.reports.curves_file import as_list, require_figure_format
+from capray.reports.curves_file import as_list, prepare_figure_file, require_figure_format
 from capray.reports.export.files import (
     PictureFormat,
     apply_picture_format,
@@ -100,7 +100,7 @@ class TimeFigure:
             InputError: An attribute is invalid, or the file cannot be written.
         """
         path = Path(path)
-        is_page = require_figure_format(path, self.width, self.font, 0) == "html"
+        is_page = prepare_figure_file(path, self.width, self.font, 0) == "html"
         if is_page:
             is_in_results = path.with_name("manifest.json").exists()  # It may be someone else's.
             target = clear_links(path.parent, path.name) if is_in_results else path
@@ -257,7 +257,9 @@ def plot_over_time(
     require_picture_options((), width)
     if path is not None:
         require_figure_format(Path(path), width, font, 0)
-    sizes, unreplayed = _build_sizes(drawn, real, as_list(labels), where, _require_window(window))
+    sizes, unreplayed = _build_sizes(
+        drawn, real, as_list("labels", labels), where, _require_window(window)
+    )
     if title is None:
         title = "" if width else TIME_TITLE
     caption = describe_time_curves(sizes[0]).text

@@ -192,16 +192,18 @@ def _describe_unplotted_anomalies(
     """
     rows = [*drawn, *omitted]
     drawn_ids = set(map(id, drawn))
-    kinds = {column: anomaly_kind_of(column) for column in columns}
+    # A verdict is true if there was no anomaly, unlike the other metrics of an anomaly.
+    kinds = {column: anomaly_kind_of(column) for column in columns if column != "linearizable"}
+    has_verdicts = "linearizable" in columns or LINEARIZABLE_TRIALS in columns
 
     def is_plotted(row: Row, anomaly: Anomaly) -> bool:
         signs = {anomaly}
         if anomaly.is_of_reads or anomaly is Anomaly.DISCARDED_WRITES:
             signs |= {Anomaly.LOST_WRITES, Anomaly.STALE_READS}
         evidence = (measure_value(row, column) for column, kind in kinds.items() if kind in signs)
-        is_counted = anomaly.is_of_reads and LINEARIZABLE_TRIALS in kinds
+        is_counted = anomaly.is_of_reads and has_verdicts
         return id(row) in drawn_ids and (
-            any(evidence) or (is_counted and row[LINEARIZABLE_TRIALS] is False)
+            any(evidence) or (is_counted and measure_value(row, "linearizable") == 0)
         )
 
     shown = set()

@@ -61,7 +61,7 @@ from capray.summaries.curves.setting_marks import find_axis_marks
 from capray.summaries.curves.sides import cover_all_clients, mixes_even_and_uneven_splits
 from capray.summaries.points.applicability import has_remote_clients, is_loss_measurable
 from capray.summaries.points.curve_dimensions import RESULT, result_name
-from capray.summaries.points.curve_points import PointSummary, summarize_point
+from capray.summaries.points.curve_points import PointSummary, is_true_or_false, summarize_point
 from capray.summaries.points.declared_facts import find_named_columns
 from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.metric_titles import title_of
@@ -337,14 +337,15 @@ def require_metric(name: str, rows: Sequence[Row]) -> Metric:
     columns = {column for row in rows for column in row}
     column = resolve_metric_column(name, columns)
     values = [value for row in rows if (value := row.get(column)) is not None]
-    if values and not any(isinstance(value, int | float) for value in values):
+    is_numeric = any(isinstance(value, int | float) for value in values)
+    if values and not (is_numeric or is_true_or_false(rows, column)):
         raise invalid_value("metrics", name, "a metric for which some trial has a number")
     return measured_metric(column, rows)
 
 
 def measured_metric(column: str, rows: Sequence[Row]) -> Metric:
     """Return the `Metric` for a column of `rows`. A boolean column is plotted as `% of trials`."""
-    if any(isinstance(row.get(column), bool) for row in rows):
+    if is_true_or_false(rows, column):
         return Metric(column, title_of(column, rows), "% of trials", "share")
     return metric_for(column, rows)
 

@@ -5,13 +5,13 @@
 - If the trials fall into distinct outcomes, no centre describes them, so each trial is drawn too.
 - If a measured time, such as the time to converge, never ended in some trial, the point has no
   value, because the mean of the other trials would be too low.
-- A metric that is true or false is the fraction of trials in which it is true, with its Wilson
-  interval.
+- A metric that is true or false, such as `linearizable`, is the fraction of trials in which it is
+  true, with its Wilson interval.
 
 Trials that have no value for another reason are counted, so that a figure can say how many.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from statistics import median
 from typing import NamedTuple
 
@@ -22,6 +22,7 @@ from capray.summaries.points.outcomes import has_distinct_outcomes
 from capray.summaries.points.plot_series import Estimate, estimate_from_values, list_values
 from capray.sweep.stats import summarize
 
+VERDICTS = ("valid", "invalid")
 STATISTICS = ("mean", "median")
 
 
@@ -48,6 +49,12 @@ class PointSummary(NamedTuple):
         return Estimate(median(values), min(values), max(values), len(values))
 
 
+def is_true_or_false(rows: Iterable[Row], column: str) -> bool:
+    """Return whether a metric is true or false in these trials, as a checker's verdict is."""
+    values = (row.get(column) for row in rows)
+    return any(isinstance(value, bool) or value in VERDICTS for value in values)
+
+
 def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
     """Summarize one metric over the trials of one point.
 
@@ -60,8 +67,8 @@ def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
         values = list_values(rows, column)
     if censored or not values:
         return PointSummary(None, values, censored, False)
-    if all(isinstance(row.get(column), bool) for _, row in values):
-        fraction, low, high, trials, _ = summarize([row[column] for _, row in values])
+    if all(is_true_or_false([row], column) for _, row in values):
+        fraction, low, high, trials, _ = summarize([bool(value) for value, _ in values])
         return PointSummary(Estimate(fraction or 0.0, low, high, trials), values, 0, False)
     is_distinct = has_distinct_outcomes([value for value, _ in values], unit_of(column) == "share")
     return PointSummary(estimate_from_values(values, column), values, 0, is_distinct)

@@ -270,7 +270,7 @@ def by_seed(values: Iterable[tuple[float, Row]]) -> dict[int, list[float]]:
 def estimate(rows: Iterable[Row], column: str) -> Estimate | None:
     """Return a metric's mean over seeds with its confidence interval, or None if no trial has it.
 
-    The interval is clipped to the metric's possible range.
+    The interval is clipped to the metric's possible range, and at 0 if no value is negative.
     """
     return estimate_from_values(list_values(rows, column), column)
 
@@ -282,8 +282,13 @@ def list_values(rows: Iterable[Row], column: str) -> list[tuple[float, Row]]:
 
 def estimate_from_values(values: Iterable[tuple[float, Row]], column: str) -> Estimate | None:
     """Return the `estimate` of a metric from the result of `list_values`."""
-    estimated = estimate_over_seeds(by_seed(values))
-    return estimated if estimated is None else clamp_interval(estimated, *measure_bounds(column))
+    seeds = by_seed(values)
+    if (estimated := estimate_over_seeds(seeds)) is None:
+        return None
+    least, most = measure_bounds(column)
+    if min(map(min, seeds.values())) >= 0:  # Few custom metrics can be negative at all.
+        least = 0.0
+    return clamp_interval(estimated, least, most)
 
 
 def mean_over_seeds(rows: Iterable[Row], column: str) -> float | None:

@@ -17,6 +17,7 @@ from capray.common.theme import (
     format_duration,
     name_or_count_configurations,
 )
+from capray.explaining.trial.fault_caveats import FEWER_KEYS
 from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
@@ -72,7 +73,6 @@ from capray.sweep.notes.anomalous_trials import (
 from capray.sweep.notes.never_worked_text import describe_failed_sweep, failed_kinds
 from capray.sweep.storage.manifest import Manifest
 
-FEWER_KEYS = "A workload with fewer keys has more conflicts, which can reveal a violation."
 MAIN_COLUMNS = ("availability_during", "stale_read_fraction_during", "lost_writes")
 Names = Mapping[str, str]  # The display name of each label.
 

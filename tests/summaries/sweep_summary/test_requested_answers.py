@@ -4,6 +4,7 @@ import re
 
 import pytest
 from msgspec.structs import replace
+from support.command_line import run_cli
 from support.headline_rows import SLOW, S, summary_text
 
 import capray
@@ -96,7 +97,7 @@ def test_linearizability_that_a_policy_does_not_promise_gets_a_warning(tmp_path)
     results = capray.run_sweep(sweep, tmp_path, "local")
     assert [row["linearizable"] for row in results.rows()] == ["valid", "valid"]
     text = " ".join(summary_text(results.ordered(), results.manifest()).split())
-    assert ". CRDT was linearizable in 1 of 1 trial, but does not promise that. A workload" in text
+    assert ". CRDT was linearizable in 1 of 1 trial, but does not promise that. Requests" in text
 
 
 @pytest.mark.parametrize(
@@ -142,3 +143,12 @@ def test_the_summary_says_whether_the_partition_isolated_the_leader(shapes, exte
         for policy, shape in zip(("etcd", "redis"), shapes)
     ]
     assert f"isolates a minority of the nodes, {extent}." in summary_text(rows)
+
+
+@pytest.mark.parametrize(("policy", "is_noted"), [("crdt", True), ("abd", False)])
+def test_a_single_trial_gets_the_same_warning(policy, is_noted, monkeypatch, capsys) -> None:
+    options = ["--engine", "local", "--nodes", "3", "--rate", "1", "--keys", "5000"]
+    _, out, _ = run_cli(monkeypatch, capsys, "run", policy, *options, "--duration", "5s")
+    text = " ".join(out.split())
+    assert "Linearizable yes" in text
+    assert ("does not promise that. Requests conflict more often on fewer keys" in text) == is_noted
