@@ -15,6 +15,7 @@ from capray.addons.configs.table_of_faults.fault_table import FaultTable, build_
 from capray.addons.configs.table_of_faults.fault_trials import FaultRow, with_worst_lengths
 from capray.addons.configs.table_of_faults.requirements import unmodelled_keys
 from capray.commands.run import RunRequest
+from capray.commands.support.trials.verdict import conclude_check
 from capray.commands.terminal.config_snippet import format_bullets, format_snippet
 from capray.commands.terminal.wrap_and_progress import (
     Terminal,
@@ -28,7 +29,7 @@ from capray.common.atomic_write import (
 from capray.common.display_table import DisplayTable
 from capray.common.theme import format_count
 from capray.common.this_machine import has_escape_codes
-from capray.errors import TrialsFailed, invalid_value
+from capray.errors import invalid_value
 from capray.ray_actors.engines.engine import REAL, Engine
 
 if TYPE_CHECKING:
@@ -73,8 +74,8 @@ def run_fault_table(
         lines += ["", *_real_table(real)] if real else []
         lines += ["", *_inputs(config, request.every_measure)]
         print("\n".join(lines if out is None else [*lines, "", f"Report: {out / PAGE}"]))
-    if violations:
-        raise TrialsFailed("; ".join(violations))
+    unviolated = [it for it in constraints if not table.violating_faults(it)]
+    conclude_check(violations, config, unviolated, request.as_json)
 
 
 def _run_faults(
@@ -198,7 +199,8 @@ def _inputs(config: ClusterConfig, show_all: bool) -> list[str]:
     lines += aligned
     if keys := unmodelled_keys(config):
         lines += ["Keys that matter but are not modelled:", *_wrap("  " + ", ".join(keys))]
-    lines += format_bullets("Assumptions:", describe.assumptions(config), WIDTH)
+    lines += format_bullets("Premises:", describe.premises(config), WIDTH)
+    lines += format_bullets("Notes:", describe.notes_on_files(config), WIDTH)
     if config.ignored and show_all:
         lines += ["Ignored keys:", *_wrap("  " + ", ".join(config.ignored))]
     elif config.ignored:

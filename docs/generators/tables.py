@@ -3,7 +3,7 @@
 import re
 import sys
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from inspect import getdoc
 
 import capray
@@ -11,6 +11,7 @@ from capray.addons.builtin_studies.member_replacement.outcomes import ADD, REMOV
 from capray.addons.builtin_studies.member_replacement.report import format_case_cell
 from capray.addons.configs.cluster import Affects
 from capray.addons.configs.harm import Harm
+from capray.addons.configs.premise import Premise
 from capray.errors import show_us
 from capray.measures.measure import DEFINED
 from capray.policies import POLICIES, load
@@ -48,6 +49,15 @@ def tabulate_harmful_keys(harms: Mapping[str, Harm]) -> str:
         names = ", ".join(str(one.name).lower() for one in Affects if one in affects)
         found.append((", ".join(keys), effect, "all" if Affects.LOSSES in affects else names))
     return markdown_table(("Key", "With a harmful value, the key…", "Conditions"), found)
+
+
+def tabulate_premises(premises: Sequence[Premise]) -> str:
+    """Tabulate a database's premises, each with the place that shows the truth."""
+    found = [
+        (f"`{one.name}`", one.command, ", ".join(f"`{name}`" for name in one.settings), one.affects)
+        for one in premises
+    ]
+    return markdown_table(("Premise", "Check", "Settings that settle it", "Metrics"), found)
 
 
 def list_public_names() -> str:

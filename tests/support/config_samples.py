@@ -4,6 +4,10 @@ from pathlib import Path
 from typing import Any
 
 import capray
+from capray.addons.configs.table_of_faults.requirements import (
+    accept_unmodelled_keys,
+    why_requirements_cannot_pass,
+)
 
 
 def resource(api: str, kind: str, spec: str, name: str = "shop") -> str:
@@ -30,6 +34,17 @@ def read(folder: Path, files: dict[str, str], **options: Any) -> capray.ClusterC
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
     return capray.read_config(*(folder / name for name in files), **options)
+
+
+def open_premises(config: capray.ClusterConfig) -> dict[str, str]:
+    """Return the assumed value of each open premise by its name."""
+    return {it.name: it.value for it in config.premises if it.status == "open"}
+
+
+def why_keys_fail(config: capray.ClusterConfig, column: str) -> str:
+    """Return why a condition on `column` fails even after all premises have been accepted."""
+    accepted = accept_unmodelled_keys(config, list(open_premises(config)))
+    return why_requirements_cannot_pass(accepted, column)
 
 
 def compose(*bodies: str) -> dict[str, str]:

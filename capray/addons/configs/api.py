@@ -53,16 +53,18 @@ def simulate_faults(
         config: The cluster, as `read_config` returns it.
         require: Conditions that every trial must meet, such as `"lost_writes=0"`.
         seed: The first of the seeds with which each fault is simulated.
-        accept_unmodelled: The names of the risks that the simulation does not cover and that you
-            accept, such as `"power-failure"`. No condition in `require` passes until you list every
-            key in `config.unsafe`. The sentences in `violations` name any other risk.
+        accept_unmodelled: The names of the premises and the risks that you accept, such as
+            `"release"` or `"power-failure"`. A condition in `require` does not pass while one of
+            `config.premises` that affects it is open, or until you list every key in
+            `config.unsafe`. The sentences in `violations` name these and any other risk.
 
     Returns:
-        A dict with the fields of the given `ClusterConfig` and the entries above. Check `unsafe`,
-        which lists the keys and files that leave the answer unconfirmed, before you trust `faults`.
+        A dict with the fields of the given `ClusterConfig` and the entries above. Before you
+        trust `faults`, check `premises`, and also `unsafe`, which lists the keys and files that
+        leave the answer unconfirmed.
 
     Raises:
-        InputError: A condition or a setting is not valid.
+        InputError: A condition, a setting or an accepted name is not valid.
 
     >>> result = simulate_faults(ClusterConfig(policy="redis", nodes=1), ["lost_writes=0"])
     >>> result["violations"]

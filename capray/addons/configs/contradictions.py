@@ -1,20 +1,21 @@
-"""Leave the answer unconfirmed if the files contradict the cluster that was read from them.
+"""Check the files for signs that contradict the cluster which was read from them.
 
 A database's format decides the members and the kind of failover from the most reliable sign. It
-then calls these functions, so that contrary signs in the same files are not discarded.
+then calls these functions, so that contrary signs in the same files are not discarded. Files that
+disprove a premise are refused, because the simulation would describe another kind of cluster.
 """
 
 import re
-from collections.abc import Collection, Hashable, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import combinations
 
-from capray.addons.configs.cluster import Draft
-from capray.addons.configs.entries import printable
-from capray.addons.configs.topology import is_referred_to
+from capray.addons.configs.cluster import NODES, Draft
+from capray.addons.configs.entries import Entry
+from capray.addons.configs.premise import TOPOLOGY
 from capray.common.theme import join_names
+from capray.errors import InputError
 
-MEMBER_LIST = "member-list"  # The name with which the user accepts a doubtful list of members.
-SERVER_COUNT = "server-count"  # The same for a number of servers that rests on a guess.
-COORDINATION = "coordination-service"  # The same for a doubtful place of etcd, Consul or ZooKeeper.
+_HOST = re.compile(r"(?:\w+://)?(?P<host>\[[^\]]*\]|[^\s:;/]*)[: ]?(?P<port>\d*)")
 
 
 def find_tools(draft: Draft, signs: Mapping[str, str], *values: str) -> list[str]:
@@ -38,72 +39,77 @@ def report_failover_tools(draft: Draft, tools: Collection[str], follower: str) -
         draft.ignore_replicas()
 
 
-def report_tools_beside_one_server(draft: Draft, count: int, signs: Mapping[str, str]) -> None:
-    """Report a failover tool beside a single container, whose replicas may run on other hosts.
+def check_member_list(
+    draft: Draft, started: int, listed: int, source: str, premise: str = NODES
+) -> None:
+    """Settle a premise if the list of members in `source` has room for all `started` servers.
 
-    `count` is the number of servers in the files. Call this function before `Draft.set_nodes`.
+    A longer list is no contradiction, because other hosts may run the remaining members.
     """
-    if count == 1 and not draft.nodes and any(one.kind == "container" for one in draft.servers):
-        for tool in find_tools(draft, signs):
-            draft.report(tool, reason=f"the files mention {tool}, but start only one server")
+    if 0 < listed < started:
+        draft.guess(
+            premise, f"{source} is right, although it has only {listed} of {started} servers"
+        )
+    elif listed:
+        draft.settle(premise)
 
 
-def report_unlisted_servers(draft: Draft, started: int, listed: int, source: str) -> None:
-    """Report that the files start more servers than the list of members in `source` has.
+def check_cluster_names(draft: Draft, names: Iterable[str], key: str) -> None:
+    """Raise InputError if the servers name different clusters, and report those that name none.
 
-    A longer list is no contradiction, because other hosts may run the remaining members. Call this
-    function before `Draft.set_nodes`, because a number of nodes from the user settles the question.
+    `names` has each server's value of `key`, or "". A placeholder may stand for any name.
     """
-    draft.has_member_list |= listed >= len(draft.servers)
-    if 0 < listed < started and not draft.nodes:
-        reason = f"the files start {started} servers, but {source} has only {listed}"
-        draft.report(MEMBER_LIST, reason=reason)
+    literal = {name for name in names if "$" not in name}
+    if len(literal - {""}) > 1:
+        raise _separate_clusters(f"the servers do not all have the same {key}")
+    if len(literal) > 1:
+        draft.report(key, reason=f"only some of the servers have a {key}")
 
 
-def report_guessed_count(draft: Draft) -> None:
-    """Report a number of servers that rests on a guess and that no list of members confirms."""
-    if draft.has_member_list or MEMBER_LIST in draft.unsafe:
-        return
-    services = [section for section in draft.sections if section.nodes]
-    certain = [service for service in services if not service.may_be_idle]
-    names = [
-        printable(service.container.name)
-        for service in services
-        if service.may_be_idle and not is_referred_to(service, certain)
-    ]
-    if names and len(services) > 1:  # Without its only service, there would be no cluster to test.
-        who = "containers {} run" if len(names) > 1 else "container {} runs"
-        doubt = f"capray cannot tell whether the {who.format(join_names(names))} a server"
-    elif any(server.has_assumed_count for server in draft.servers):
-        doubt = "the number of replicas is a placeholder"
-    else:
-        return
-    draft.report(SERVER_COUNT, reason=f"{doubt} (give the number of nodes with --nodes)")
+def require_one_cluster(lists: Iterable[Iterable[str]], source: str) -> None:
+    """Raise InputError if two servers' lists of members' addresses have no member in common."""
+    members = {frozenset(map(_normalize_address, addresses)) for addresses in lists}
+    literal = [one for one in members if one and "$" not in "".join(one)]
+    if any(first.isdisjoint(second) for first, second in combinations(literal, 2)):
+        raise _separate_clusters(f"two servers have no member of {source} in common")
 
 
-def report_unplaced_service(draft: Draft, service: str, members: int, setting: str) -> None:
-    """Report that a coordination service's own servers are simulated on the database's nodes.
-
-    `setting` is the setting with which the user can place those servers.
-    """
-    reason = (
-        f"the files give {service} {members} {'server' if members == 1 else 'servers'}, but not "
-        f"their place among {draft.nodes} nodes (pass every server's container without --nodes, "
-        f"or use --set {setting}=NODES)"
+def _separate_clusters(reason: str) -> InputError:
+    return InputError(
+        f"config: the files describe separate clusters, because {reason}. Pass the servers of only "
+        "one cluster"
     )
-    draft.report(COORDINATION, reason=reason)
 
 
-def report_different_names(draft: Draft, names: Iterable[str], key: str) -> None:
-    """Report that the servers give their cluster different names, so that they cannot join it.
+def check_sources(draft: Draft, sources: Sequence[Entry], replicas: int) -> None:
+    """Raise InputError unless the replicas name one source, and settle the topology if all do.
 
-    `names` has each server's value of `key`. A placeholder may stand for any name.
+    `sources` has an entry for each place that names the address from which a replica replicates.
+    Charts and operators need no such entry, because they always give all replicas one source.
     """
-    if len({name for name in names if "$" not in name}) > 1:
-        draft.report(MEMBER_LIST, reason=f"the servers do not all have the same {key}")
+    literal = [entry for entry in sources if not re.search("[$,]", entry.value)]
+    if len({_normalize_address(entry.value) for entry in literal}) > 1:
+        files = join_names(list(dict.fromkeys(entry.file for entry in literal)))
+        raise InputError(
+            f"config: the servers in {files} replicate from more than one source, as in a chain or a "
+            "ring. capray models only one source from which every replica replicates directly. If "
+            "the addresses belong to one server, spell them alike"
+        )
+    is_managed = draft.servers and all(server.kind != "container" for server in draft.servers)
+    if is_managed or len(literal) == len(sources) >= replicas:
+        draft.settle(TOPOLOGY)
 
 
-def report_different_lists(draft: Draft, lists: Collection[Hashable], source: str) -> None:
-    """Report that the servers' lists of members differ, unless the user gave a number of nodes."""
-    if len(set(lists)) > 1 and not draft.nodes:
-        draft.report(MEMBER_LIST, reason=f"the servers disagree on {source}")
+def _normalize_address(address: str) -> str:
+    """Return an address in a form that is equal for a host's short name and its full name.
+
+    The port counts only for an IP address or `localhost`, which several servers often share.
+
+    >>> [_normalize_address(text) for text in ("http://DB1.shop:2380", "127.0.0.1 6380")]
+    ['db1', '127.0.0.1:6380']
+    """
+    match = _HOST.match(address.strip().lower())
+    assert match is not None, "every part of the pattern is optional"
+    if re.fullmatch(r"[\d.]+|\[.*|localhost|host\.docker\.internal", match["host"]):
+        return f"{match['host']}:{match['port']}"
+    return address if "$" in address else match["host"].partition(".")[0]

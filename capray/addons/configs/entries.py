@@ -133,8 +133,8 @@ class Section:
         refused: The name of the product, if the section belongs to one that is not modelled.
         unread: The paths of the configuration files that the servers use but the section lacks.
         unsafe: Keys of an operator or a chart that are not modelled and can cause lost writes.
-        deciding: Assumptions that decide the result, as in `ClusterConfig.deciding`.
-        notes: Other assumptions, as sentences.
+        guesses: Clauses on what the parser had to guess about the servers' effective settings.
+        notes: Remarks on the section, as sentences.
         inactive: Texts from the files whose keys the parser has understood to have no effect.
         path: The file that the user named and from which the section comes.
         pod: A name that the containers of one Kubernetes pod share.
@@ -154,8 +154,9 @@ class Section:
         unopened: The sections of the given files that a server mounts but does not read.
         lifetime: For statements in a script, whether they are known to outlast a restart, or are
             `deferred` until one.
-        may_be_idle: Whether the container's image or command leaves open if it runs a server.
-        has_assumed_count: Whether `nodes` stands for a placeholder.
+        runs_scripts: Whether the container's image is unknown, or the files give it scripts.
+        has_stated_size: Whether a key such as `replicas` gives `nodes`, and not a default.
+        has_default_tag: Whether the tag in `image` is a chart's default.
         script: The text of a script, a unit or an environment file, without its comments. It may
             hold secrets.
     """
@@ -173,7 +174,7 @@ class Section:
     refused: str = ""
     unread: list[str] = field(default_factory=list)
     unsafe: list[str] = field(default_factory=list)
-    deciding: list[str] = field(default_factory=list)
+    guesses: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     inactive: list[str] = field(default_factory=list)
     path: Path | None = None
@@ -191,8 +192,9 @@ class Section:
     used_keys: set[Path] = field(default_factory=set)
     unopened: list[Section] = field(default_factory=list)
     lifetime: Literal["unknown", "transient", "persistent", "deferred"] = "unknown"
-    may_be_idle: bool = False
-    has_assumed_count: bool = False
+    runs_scripts: bool = False
+    has_stated_size: bool = False
+    has_default_tag: bool = False
     script: str = ""
 
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from capray.addons.configs.cluster import Draft
+from capray.addons.configs.cluster import NODES, Draft
 from capray.addons.configs.entries import Entry, Section, normalize, printable
 
 # Some tags start with the version of Scala, as in `2.13-2.8.1`.
@@ -46,6 +46,28 @@ def image_version(draft: Draft) -> tuple[int, ...]:
     return ()
 
 
+def has_exact_tag(draft: Draft) -> bool:
+    """Return whether the user's files give every known image the same tag of three numbers.
+
+    A tag such as 8.4 or `latest` moves, and the tag of any other image need not name a release.
+    """
+    images = [section for section in draft.sections if section.image]
+    tags = [_VERSION.search(section.image.rpartition("/")[2]) for section in images]
+    versions = {tag[1] if tag else "" for tag in tags}
+    is_exact = len(versions) == 1 and min(versions).count(".") == 2
+    return is_exact and not any(one.has_own_image or one.has_default_tag for one in images)
+
+
+def has_stated_size(draft: Draft) -> bool:
+    """Return whether keys such as `replicas` give the number of all servers.
+
+    It is only an inference that several containers or workloads belong to one cluster.
+    """
+    services = [section for section in draft.sections if section.nodes]
+    is_one = len(services) == 1 or not any(one.kind == "container" for one in services)
+    return bool(services) and is_one and all(one.has_stated_size for one in services)
+
+
 def keep_largest_cluster(draft: Draft, noun: str = "clusters") -> None:
     """Drop the sections of all clusters but the largest, so that their settings are not mixed."""
     sizes: Counter[str] = Counter()
@@ -56,10 +78,7 @@ def keep_largest_cluster(draft: Draft, noun: str = "clusters") -> None:
         largest = max(sizes, key=lambda name: sizes[name])
         draft.sections = [s for s in draft.sections if s.cluster in ("", largest)]
         which = "first" if len(set(sizes.values())) == 1 else "largest"
-        draft.decide(
-            f"the {which} of the {len(sizes)} {noun} in the files is meant",
-            f"The files describe several {noun}, and only the {which} is simulated.",
-        )
+        draft.notes.append(f"The files describe several {noun}, and only the {which} is simulated.")
         report_other_clusters(draft, noun)
 
 
@@ -82,15 +101,9 @@ def separate_unlinked_servers(draft: Draft, link: str) -> None:
     if re.search(link, " ".join([*hints, *(e.key.lower() for e in draft.entries if e.value)])):
         return
     if any(section.unread for section in servers):
-        draft.decide(f"the {len(draft.servers)} servers form one cluster")
+        draft.guess(NODES, f"the {len(draft.servers)} servers form one cluster")
     elif not draft.nodes:
-        draft.decide(
-            "the servers are independent",
-            "Nothing in the files makes the servers replicate, so only the first is simulated. "
-            "Use --nodes if they form a cluster.",
-        )
-        if servers[0].nodes > 1:  # A script or a sidecar may link the replicas of one workload.
-            draft.report("replicas")
+        draft.guess(NODES, "the other servers are independent, since nothing makes them replicate")
         servers[0].nodes = 1
         draft.sections = [s for s in draft.sections if not s.nodes or s is servers[0]]
 

@@ -24,7 +24,12 @@ from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.source import replace_fields
 from capray.addons.configs.table_of_faults.fault_table import FaultTable, simulate_manual_promotion
+from capray.addons.configs.table_of_faults.open_premises import (
+    describe_assumed_premises,
+    list_open_premises,
+)
 from capray.addons.configs.table_of_faults.requirements import (
+    describe_accepted_keys,
     describe_unconfirmed_results,
     why_requirements_cannot_pass,
     with_risks_of_faults,
@@ -41,14 +46,20 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
     """Return the question so that it also varies settings that the files give.
 
     The settings in `overridden`, which the user gave with `--set`, stay fixed, and so do those that
-    the cluster cannot change. Raises InputError if unmodelled keys make requirements undecidable.
+    the cluster cannot change. Raises InputError if unmodelled keys or open premises make a
+    requirement undecidable.
     """
     kinds = [fault.kind for fault in _current_scenario(question).faults]
     kinds += [fields.get("kind", "") for fault in question.faults if (fields := fault.fields())]
     config = question.config and with_risks_of_faults(question.config, kinds)
-    for requirement in question.requirements:
-        if reason := why_requirements_cannot_pass(config, requirement.measure):
-            raise InputError(f"require: {requirement.text} cannot be confirmed, because {reason}")
+    problems = [
+        f"{requirement.text} cannot be confirmed, because {reason}"
+        for requirement in question.requirements
+        if (reason := why_requirements_cannot_pass(config, requirement.measure))
+    ]
+    if problems:
+        premises = list_open_premises(config, (it.measure for it in question.requirements))
+        raise InputError("\n".join([f"require: {'; '.join(problems)}", *premises]))
     policy = question.stores[0]
     overridden = {*overridden, *(config.fixed if config else ())}
     usual, values = default_settings_to_vary(policy), setting_values(_current_scenario(question))
@@ -131,11 +142,13 @@ def with_pasteable_lines(
     if config is None:
         remarks = dict.fromkeys([answer.remark, *map(_describe_fixed_settings, answer.advised)])
         return answer._replace(remark=" ".join(filter(None, remarks)))
+    assumed, accepted = describe_assumed_premises(config), describe_accepted_keys(config)
     sentences = [
         config.nearest and f"{config.nearest}.",
         answer.advice,
         _describe_manual_promotion(answer.advised[0].scenario),
-        f"This assumes that {join_names(config.deciding, 'and that')}." if config.deciding else "",
+        assumed and f"{assumed[0].upper()}{assumed[1:]}.",
+        accepted and f"This assumes that {accepted}.",
         describe_unconfirmed_results(config),
     ]
     return answer._replace(advice=" ".join(filter(None, sentences)))

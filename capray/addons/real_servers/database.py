@@ -183,12 +183,12 @@ class Database(ABC):
         return [self.paths[self.programs[0]], "--version"]
 
     @classmethod
-    def modelled_release(cls, version: str) -> str:
-        """Return the policy's setting `version` for an installed version, or "" if there is none.
+    def settings_of_release(cls, version: str) -> dict[str, str]:
+        """Return the policy's settings that describe an installed version, such as `version`.
 
-        A real trial that does not give that setting gets this value.
+        A real trial that does not give one of these settings gets its value.
         """
-        return ""
+        return {}
 
     def check_version(self, version: str, given_settings: Mapping[str, Any]) -> None:
         """Raise InputError if the installed version cannot apply the scenario's settings."""

@@ -59,15 +59,16 @@ class FoundServer(NamedTuple):
 def with_installed_release(
     policy: str, settings: Mapping[str, Any], where: EngineConfig
 ) -> dict[str, Any]:
-    """Return a real trial's settings with the release of the installed server, unless they give one.
+    """Return a real trial's settings with those of the installed release that they do not give.
 
     The trial is then stored with that release, and compared with its model.
     """
     database = find_database(policy, where.databases)
-    if "version" in settings or "version" not in database.supported_settings:
+    if "version" not in database.supported_settings:
         return dict(settings)
-    release = database.modelled_release(look_for_server(database, where.server_path).version)
-    return {**settings, "version": release} if release else dict(settings)
+    release = database.settings_of_release(look_for_server(database, where.server_path).version)
+    given = {name.removesuffix("_us") for name in settings}
+    return {**settings, **{name: value for name, value in release.items() if name not in given}}
 
 
 def look_for_server(database: type[Database], server_path: Sequence[str] = ()) -> FoundServer:

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from support.config_samples import open_premises
 from support.pasting import write_settings
 
 import capray
@@ -42,7 +43,6 @@ UNSAFE = [
     (compose("redis, command: redis-server --requirepass 'a -f /word.conf'"), []),
     (compose("postgres, tmpfs: /var/lib/postgresql/data"), ["tmpfs"]),
     (compose("postgres, tmpfs: /tmp"), []),
-    (compose("mysql, scale: 3"), ["replicas"]),
     (pod("/var/lib/mysql", "emptyDir: {}"), ["emptyDir"]),
     (pod("/tmp", "emptyDir: {}"), []),
     (pod("/tmp", "emptyDir: {}", data=""), ["volumeMounts"]),
@@ -100,7 +100,9 @@ def test_settings_dump_is_rejected_without_known_keys_and_noted_if_partial(tmp_p
     with pytest.raises(InputError, match="understood none"):
         read(tmp_path, {"out.txt": "apples|3\npears|4\n"})
     partial = read(tmp_path, {"out.txt": "synchronous_commit|on\n"})
-    assert "the settings that the output lacks have their defaults" in partial.deciding
+    assert (
+        "the settings that the output lacks have their defaults" in open_premises(partial).values()
+    )
 
 
 def test_the_advice_for_a_replica_set_is_a_script_that_reads_back(tmp_path):

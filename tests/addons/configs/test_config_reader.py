@@ -89,7 +89,7 @@ CASES = {
             {"min_insync_replicas": 3, "acks": "all", "linger": "20ms"}
             | {"default_replication_factor": 1, **WITH_ZOOKEEPER},
         ),
-        ["old-version", "zookeeper.connect"],
+        ["zookeeper.connect"],
     ),
     "kafka with a single controller, a console and a job that creates topics": (
         {
@@ -163,7 +163,7 @@ CASES = {
             )
         },
         ("redis", 3, {"min_replicas_to_write": 1, "quorum": 3, "sentinel_only": [2]}),
-        ["server-count"],  # The command writes Sentinel's file, but is not seen to start Sentinel.
+        [],
     ),
     "redis replicas without a Sentinel never fail over": (
         {"compose.yml": services(a="{image: redis}", replica="{image: redis}", app="{build: .}")},
@@ -177,7 +177,7 @@ CASES = {
             )
         },
         ("redis", 2, {"down_after": "24h"}),
-        ["member-list"],
+        [],
     ),
     "Helm values of Redis": (
         {
@@ -200,7 +200,7 @@ CASES = {
     ),
     "Helm values that name the product only in nameOverride": (
         {"values.yaml": "nameOverride: etcd\nreplicaCount: 7\npersistence: {size: 8}"},
-        ("etcd", 7, {"version": "3.6"}),
+        ("etcd", 7, {"version": "3.6", "stream_timeout": "165s"}),
         [],
     ),
     "an etcd StatefulSet after another document": (
@@ -210,7 +210,16 @@ CASES = {
             "        args: [--election-timeout, 3000]\n"
             "        env: [{name: ETCD_HEARTBEAT_INTERVAL, value: '300'}]\n"
         },
-        ("etcd", 5, {"election_timeout": "3s", "heartbeat_interval": "300ms", "version": "3.6"}),
+        (
+            "etcd",
+            5,
+            {
+                "election_timeout": "3s",
+                "heartbeat_interval": "300ms",
+                "version": "3.6",
+                "stream_timeout": "165s",
+            },
+        ),
         ["volumeMounts"],
     ),
     "bare Pods": (

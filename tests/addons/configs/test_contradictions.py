@@ -1,10 +1,11 @@
 """Contrary signs leave the answer unconfirmed, and layers of files apply in the server's order."""
 
+import re
 from pathlib import Path
 from typing import Any
 
 import pytest
-from support.config_samples import compose, container, read, resource
+from support.config_samples import compose, container, open_premises, read, resource
 
 import capray
 
@@ -32,7 +33,6 @@ MYSQL = "image: mysql, scale: 3"
 GROUP = {"my.cnf": "[mysqld]\ngroup_replication_group_name = a\n"}
 IDLE = {"my.cnf": GROUP["my.cnf"] + "group_replication_start_on_boot = OFF\n"}
 BOTH = ["group_replication_group_name"]
-LIST = ["member-list"]
 REDIS = ("image: redis", "image: redis, command: --replicaof n0 1")
 ON = "wal_level = replica\nsynchronous_commit = on\n"
 OFF = "synchronous_commit = off"
@@ -76,12 +76,12 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
     ),
     "Orchestrator beside one server": (
         compose("image: mysql", "image: orchestrator"),
-        (1, {}, ["Orchestrator"]),
+        (1, {}, []),
     ),
-    "repmgr beside one server": (compose(repmgr("$ALL")), (1, {}, ["repmgr"])),
+    "repmgr beside one server": (compose(repmgr("$ALL")), (1, {}, [])),
     "Sentinel beside one server": (
         compose("image: redis", "image: redis, command: redis-sentinel"),
-        (1, {}, ["Sentinel"]),
+        (1, {}, []),
     ),
     "Percona's Orchestrator": (PERCONA, (3, {"failover_asks_replicas": True}, ["Orchestrator"])),
     "repmgr's variables in another image": (
@@ -105,24 +105,23 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
         (2, {}, ["Sentinel"]),
     ),
     "Redis without Sentinels": (compose(*REDIS), (2, {}, [])),
-    "an unlinked Redis server": (compose(*REDIS, "image: redis"), (2, {}, LIST)),
-    "an unlisted ZooKeeper server": (compose(*[keeper("a:1:2;b:1:2")] * 3), (2, {}, LIST)),
+    "an unlinked Redis server": (compose(*REDIS, "image: redis"), (2, {}, [])),
+    "an unlisted ZooKeeper server": (compose(*[keeper("a:1:2;b:1:2")] * 3), (2, {}, [])),
     "ZooKeeper's lists differ": (
         compose(keeper("a:1:2;b:1:2:observer"), keeper("a:1:2;b:1:2")),
-        (2, {}, LIST),
+        (2, {}, []),
     ),
-    "an unlisted etcd member": (compose(*[etcd("abc")] * 4), (3, {}, LIST)),
-    "etcd members that list only themselves": (compose(*map(etcd, "abc")), (3, {}, LIST)),
-    "etcd's lists differ": (compose(etcd("abc"), etcd("ab")), (3, {}, LIST)),
+    "an unlisted etcd member": (compose(*[etcd("abc")] * 4), (3, {}, [])),
+    "etcd's lists differ": (compose(etcd("abc"), etcd("ab")), (3, {}, [])),
     "an etcd member joined later": (
         compose(etcd("abc", "existing"), *[etcd("ab")] * 2),
         (3, {}, []),
     ),
     "an unlisted MongoDB server": (
         compose("image: mongo, scale: 3") | {"a.js": "rs.initiate({members: [{host: 'a'}]})"},
-        (1, {}, LIST),
+        (1, {}, []),
     ),
-    "an unlisted partner of repmgr": (compose(*[repmgr("a,b")] * 3), (3, {}, LIST)),
+    "an unlisted partner of repmgr": (compose(*[repmgr("a,b")] * 3), (3, {}, [])),
     "repmgr's partners run on other hosts": (
         compose(repmgr("a,b,c")),
         (3, {"promotion": "automatic"}, []),
@@ -236,13 +235,20 @@ def test_the_files_are_read_as(name: str, tmp_path: Path) -> None:
         ("Percona's Orchestrator", {"settings": {"promote_after": "20s"}}),
         ("repmgr's variables in another image", {"settings": {"promotion": "automatic"}}),
         ("an application that asks Sentinels", {"settings": {"down_after": "5s"}}),
-        ("an unlisted etcd member", {"nodes": 4}),
     ],
 )
 def test_the_user_can_settle_a_doubt(name: str, options: dict[str, Any], tmp_path: Path) -> None:
     config = read(tmp_path, READ[name][0], **options)
     assert not config.unsafe
     assert "failover_asks_replicas" not in config.settings
+
+
+@pytest.mark.parametrize(
+    "name", [name for name in READ if re.search("one server|unli|lists differ", name)]
+)
+def test_a_doubtful_count_is_open_until_the_user_gives_it(name: str, tmp_path: Path) -> None:
+    assert "nodes" in open_premises(read(tmp_path, READ[name][0]))
+    assert "nodes" not in open_premises(read(tmp_path, READ[name][0], nodes=4))
 
 
 @pytest.mark.repeats

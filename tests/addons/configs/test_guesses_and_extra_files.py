@@ -4,7 +4,7 @@ import random
 from pathlib import Path
 
 import pytest
-from support.config_samples import compose, container, read
+from support.config_samples import compose, container, open_premises, read
 
 from capray.errors import InputError
 
@@ -46,8 +46,8 @@ def test_a_container_that_only_sleeps_is_no_server(tmp_path: Path, third: str) -
 )
 def test_a_guessed_count_is_unconfirmed_until_the_user_gives_it(tmp_path: Path, third: str) -> None:
     files = compose(SERVER, SERVER, third)
-    assert read(tmp_path, files).unsafe == ["server-count"]
-    assert read(tmp_path, files, nodes=3).unsafe == []
+    assert "nodes" in open_premises(read(tmp_path, files))
+    assert "nodes" not in open_premises(read(tmp_path, files, nodes=3))
 
 
 @pytest.mark.parametrize(
@@ -60,21 +60,22 @@ def test_a_guessed_count_is_unconfirmed_until_the_user_gives_it(tmp_path: Path, 
         "image: acme/cassandra",
     ],
 )
-def test_a_container_that_starts_the_server_leaves_no_doubt(tmp_path: Path, third: str) -> None:
+def test_a_container_that_starts_the_server_is_counted(tmp_path: Path, third: str) -> None:
     config = read(tmp_path, compose(SERVER, SERVER, third))
     assert (config.nodes, config.unsafe) == (3, [])
 
 
 def test_a_variable_with_the_whole_configuration_proves_a_server(tmp_path: Path) -> None:
     server = "build: ./patroni, environment: {PATRONI_CONFIGURATION: 'scope: shop'}"
-    assert "server-count" not in read(tmp_path, compose(server, server)).unsafe
+    assert read(tmp_path, compose(server, server)).policy == "patroni"
 
 
 def test_a_list_of_members_settles_the_count(tmp_path: Path) -> None:
     members = " ".join(f"server.{n}=host{n}:1:2" for n in range(3))
     server = container("zookeeper", ZOO_SERVERS=members)
     config = read(tmp_path, compose(server, server, "image: zookeeper, command: /run"))
-    assert (config.nodes, config.unsafe) == (3, [])
+    assert config.nodes == 3
+    assert "nodes" not in open_premises(config)
 
 
 # ---- overrides -----------------------------------------------------------------------------------

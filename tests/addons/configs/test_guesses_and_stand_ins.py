@@ -16,31 +16,6 @@ QUORUM = f"{MEMBER}bootstrap: {{dcs: {{synchronous_mode: quorum}}}}"
 OUTAGE = "write_outage_us"
 
 
-@pytest.mark.parametrize("nodes", [2, 3])
-@pytest.mark.parametrize(
-    ("store", "is_doubtful"),
-    [
-        ("etcd3: {hosts: 'db1:2379,db2:2379'}", True),
-        ("etcd3: {hosts: ['db1:2379', 'db2:2379']}", True),
-        ("etcd: {host: 'store:2379'}", True),
-        ("etcd: {url: 'http://store:2379'}", True),
-        ("zookeeper: {hosts: ['store:2181']}", True),
-        ("etcd3: {hosts: 'a:2379,b:2379,c:2379'}", False),
-        ("etcd3:\n  hosts:\n  - a:2379\n  - b:2379\n  - c:2379", False),
-        ("consul: {host: 'localhost:8500'}", False),
-    ],
-)
-def test_a_short_list_of_members_leaves_outages_unconfirmed(tmp_path, nodes, store, is_doubtful):
-    config = read(tmp_path, {"patroni.yml": MEMBER + store}, nodes=nodes)
-    assert config.unsafe_for_outages == ["coordination-service"] * is_doubtful
-    assert config.unsafe == []
-
-
-def test_the_user_can_place_the_members(tmp_path):
-    files = {"patroni.yml": MEMBER + "etcd3: {hosts: 'db1:2379,db2:2379'}"}
-    assert read(tmp_path, files, nodes=2, settings={"etcd": [0, 1]}).unsafe_for_outages == []
-
-
 @pytest.mark.parametrize(
     ("files", "unsafe"),
     [
@@ -72,7 +47,7 @@ def test_a_stand_in_overstates_only_outages_and_only_until_it_is_accepted(tmp_pa
     assert not may_overstate(config, "lost_writes")
     accepted = accept_unmodelled_keys(config, ["quorum-commit"])
     assert not may_overstate(accepted, OUTAGE)
-    assert accepted.deciding[-1] == "the accepted risk quorum-commit does not change the result"
+    assert accepted.accepted_risks == ["quorum-commit"]
 
 
 def test_patroni_is_a_pessimistic_stand_in_for_synchronous_cloudnativepg(tmp_path):

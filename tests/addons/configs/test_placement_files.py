@@ -25,7 +25,7 @@ CASS_OPERATOR = (
     "apiVersion: cassandra.datastax.com/v1beta1\nkind: CassandraDatacenter\nspec: {size: 6}\n"
 )
 KAFKA_CHART = "controller: {replicaCount: 6}\nbroker: {replicaCount: 0}\n"
-ONE_VOTER = {"KAFKA_PROCESS_ROLES": "broker,controller", "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:1"}
+
 STRIMZI = "apiVersion: kafka.strimzi.io/v1\nkind: Kafka\nspec:\n  kafka:\n    replicas: 6\n"
 CHART = "image: {repository: bitnami/cassandra}\nreplicaCount: 4\ndbUser: {user: app}\n"
 
@@ -96,7 +96,6 @@ def test_the_deployment_gives_the_placement(
         (cassandra("xa xb x${RACK}"), "", "rack"),
         (CASS_OPERATOR, "", "num_tokens"),
         (kafka("a", "b", ""), "", "broker.rack"),
-        (compose("apache/kafka:4.1.0", *[ONE_VOTER] * 3), "", "member-list"),
     ],
 )
 def test_an_unknown_layout_is_unconfirmed(

@@ -16,7 +16,6 @@ from capray.addons.configs.table_of_faults.requirements import (
 )
 
 RACKDC, TOPOLOGY = "cassandra-rackdc.properties", "cassandra-topology.properties"
-LIST = ["member-list"]
 
 
 def snitch(name: str, more: str = "") -> dict[str, str]:
@@ -62,7 +61,7 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
         (3, {}, ["NetworkTopologyStrategy"]),
     ),
     "one host's file": (GOSSIP | hosts("a:1"), (3, {"racks": None}, [])),
-    "fewer files than replicas": (GOSSIP | hosts("a:1", "a:2") | keyspace("'a': 3"), (3, {}, LIST)),
+    "fewer files than replicas": (GOSSIP | hosts("a:1", "a:2") | keyspace("'a': 3"), (3, {}, [])),
     "mounted files": (
         compose(node("h0"), node("h1"), node("h1"), node("h1")) | hosts("a:1", "a:2"),
         (4, {"racks": [3, 1], "num_tokens": 16}, []),
@@ -87,7 +86,7 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
     ),
     "a list with more nodes than containers": (
         compose("image: cassandra, scale: 2") | LISTED | topology("a:1", "a:2", "a:3"),
-        (3, {}, LIST),
+        (3, {}, []),
     ),
     "the list was left out": (LISTED, (3, {}, [TOPOLOGY])),
     "gossip with the old list": (

@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from support.config_samples import why_keys_fail
 
 import capray
 from capray.addons.configs.products import formats
@@ -11,7 +12,6 @@ from capray.addons.configs.table_of_faults.fault_table import FaultTable
 from capray.addons.configs.table_of_faults.fault_trials import FaultRow
 from capray.addons.configs.table_of_faults.requirements import (
     accept_unmodelled_keys,
-    why_requirements_cannot_pass,
 )
 from capray.addons.configs.table_of_faults.usual_faults import usual_faults
 from capray.addons.configs.voter_zones import describe_voter_zones
@@ -51,7 +51,7 @@ def test_zookeeper_grants_sessions_within_the_limits_of_its_files(tmp_path, file
     config = read(tmp_path, files)
     grant = from_dict(config.scenario()).policy_settings.granted_session_timeout_us
     assert (grant(1) / S, grant(999 * S) / S) == limits_s
-    assert not why_requirements_cannot_pass(config, "lock_two_holders_us")
+    assert not why_keys_fail(config, "lock_two_holders_us")
 
 
 def test_limits_with_which_zookeeper_would_not_start_are_refused(tmp_path):
@@ -76,10 +76,10 @@ def test_limits_with_which_zookeeper_would_not_start_are_refused(tmp_path):
 )
 def test_a_key_that_can_change_an_outage_must_be_accepted(tmp_path, files, key):
     config = read(tmp_path, files)
-    assert not why_requirements_cannot_pass(config, "lost_writes")
+    assert not why_keys_fail(config, "lost_writes")
     for column in ("write_outage_us", "availability_during", "lock_two_holders_us"):
-        assert f"--accept-unmodelled {key}" in why_requirements_cannot_pass(config, column)
-        assert not why_requirements_cannot_pass(accept_unmodelled_keys(config, [key]), column)
+        assert f"--accept-unmodelled {key}" in why_keys_fail(config, column)
+        assert not why_keys_fail(accept_unmodelled_keys(config, [key]), column)
 
 
 def test_the_keys_that_affect_outages_are_among_the_harmless_keys():
@@ -132,5 +132,5 @@ def test_an_unknown_loss_has_the_reason_of_its_trials():
 
 def test_a_modelled_key_on_which_the_servers_disagree_is_not_called_ignored(tmp_path):
     files = zoo("maxSessionTimeout=9000") | {"zoo2.cfg": "tickTime=2000\nmaxSessionTimeout=8000"}
-    reason = why_requirements_cannot_pass(read(tmp_path, files), "write_outage_us")
+    reason = why_keys_fail(read(tmp_path, files), "write_outage_us")
     assert reason.startswith("the servers do not all have the same maxSessionTimeout")

@@ -1,9 +1,8 @@
 """Files never get a confirmed answer from a model whose rules their servers lack."""
 
 import pytest
-from support.config_samples import compose, container, read
+from support.config_samples import compose, container, open_premises, read
 
-from capray.addons.configs.cluster import OLD_VERSION
 from capray.errors import InputError
 
 
@@ -18,7 +17,7 @@ from capray.errors import InputError
         ("confluentinc/cp-kafka:7.7.0", 3, "1", False),
         ("wurstmeister/kafka", 1, "all", True),
         ("apache/kafka:3.7.0", 1, "all", False),
-        ("apache/kafka", 1, "all", False),
+        ("apache/kafka", 1, "all", True),
     ],
 )
 def test_an_old_kafka_is_unconfirmed_only_if_its_minimum_isr_acts_differently(
@@ -26,31 +25,30 @@ def test_an_old_kafka_is_unconfirmed_only_if_its_minimum_isr_acts_differently(
 ):
     broker = container(image, KAFKA_DEFAULT_REPLICATION_FACTOR=factor, KAFKA_MIN_INSYNC_REPLICAS=2)
     config = read(tmp_path, compose(*[broker] * 3) | {"producer.properties": f"acks={acks}"})
-    assert (OLD_VERSION in config.unsafe) == is_unconfirmed
+    assert ("Kafka" in open_premises(config).get("release", "")) == is_unconfirmed
 
 
 @pytest.mark.parametrize(
     ("tag", "is_old"), [("5", True), ("6.2.1", True), ("6.2.2", False), ("6", False), ("7", False)]
 )
-def test_an_old_sentinel_is_unconfirmed_only_with_several_faults(tmp_path, tag, is_old):
+def test_an_old_sentinel_leaves_the_release_open(tmp_path, tag, is_old):
     primary = f"image: 'redis:{tag}'"
     replica = f"{primary}, command: redis-server --replicaof n0 6379"
     sentinel = f"{primary}, command: redis-sentinel /sentinel.conf"
     config = read(tmp_path, compose(primary, replica, replica, *[sentinel] * 3))
-    assert OLD_VERSION not in config.unsafe
-    assert (OLD_VERSION in config.unsafe_with_several_faults) == is_old
+    assert ("since 6.2.2" in open_premises(config).get("release", "")) == is_old
 
 
 @pytest.mark.parametrize(
     ("server", "old", "new"),
     [
-        ("image: 'mongo:{}', command: mongod --replSet rs", "3.0", "3.2"),
+        ("image: 'mongo:{}', command: mongod --replSet rs", "3.0.15", "3.2.22"),
         ("image: 'quay.io/coreos/etcd:v{}'", "2.3.8", "3.3.0"),
     ],
 )
 def test_a_version_with_another_protocol_is_unconfirmed(tmp_path, server, old, new):
-    assert OLD_VERSION in read(tmp_path, compose(*[server.format(old)] * 3)).unsafe
-    assert OLD_VERSION not in read(tmp_path, compose(*[server.format(new)] * 3)).unsafe
+    assert "release" in open_premises(read(tmp_path, compose(*[server.format(old)] * 3)))
+    assert "release" not in open_premises(read(tmp_path, compose(*[server.format(new)] * 3)))
 
 
 @pytest.mark.parametrize(("tag", "point"), [("5.6", "AFTER_COMMIT"), ("5.7", None)])

@@ -56,9 +56,9 @@ CASES = {
 @pytest.mark.parametrize("name", CASES)
 def test_the_mode_needs_the_jvm_property_and_local_sessions(name: str, tmp_path: Path) -> None:
     files, is_on, note = CASES[name]
-    config = read(tmp_path, files)
+    config = read(tmp_path, files, nodes=3)
     assert config.settings.get("read_only_mode", False) == is_on
-    assert note in " ".join(config.notes)
+    assert note in " ".join([*config.notes, *(premise.value for premise in config.premises)])
     assert config.unsafe == []
 
 

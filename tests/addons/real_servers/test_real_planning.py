@@ -253,7 +253,10 @@ def test_two_clusters_of_large_jvms_do_not_share_two_cores():
     ("installed", "given", "expected"),
     [
         ("3.4.16", {}, {"version": "3.4"}),
-        ("3.5.16", {"version": "3.6"}, {"version": "3.6"}),
+        ("3.5.37", {"version": "3.6"}, {"version": "3.6"}),
+        ("3.6.17", {}, {"version": "3.6", "stream_timeout": "165s"}),
+        ("3.6.17", {"stream_timeout_us": 1}, {"version": "3.6", "stream_timeout_us": 1}),
+        ("3.6.18", {}, {"version": "3.6"}),
         ("3.3.25", {}, {}),
     ],
 )

@@ -4,6 +4,7 @@ import re
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section, normalize
+from capray.addons.configs.premise import EFFECTIVE_SETTINGS
 from capray.addons.configs.products import formats
 from capray.addons.configs.values import (
     UnmodelledValue,
@@ -122,15 +123,16 @@ def _apply_key(policy: str, keys: list[ConfigKey], found: Occurrences, draft: Dr
     given = [(section, one) for section, one in found if one.place]
     if is_overridden or all(is_same_value(one.value, entry.value) for _, one in given):
         return
-    note = f"{name} has several values, and the last one (in {entry.file}) is used."
+    draft.notes.append(f"{name} has several values, and the last one (in {entry.file}) is used.")
     alike = [pair for pair in given if _rank(pair[0]) == _rank(found[-1][0])]
     last_values = {id(section): one.value for section, one in alike}.values()
     if all(is_same_value(other, entry.value) for other in last_values):
-        draft.notes.append(note)
-    else:  # The values may belong to different servers, which the model cannot tell apart.
-        draft.disputed_settings.add(setting)
-        draft.decide(f"the last value of {name} applies to every server", note)
-        # The server with the other value may be the one that loses writes.
-        is_unsafe = not keys[0].unit and name not in product.harmless.split()
-        if is_unsafe or name in product.affects_outages:
-            draft.report(name, is_unsafe, reason=f"the servers do not all have the same {name}")
+        return
+    # The values may belong to different servers, which the model cannot tell apart.
+    draft.disputed_settings.add(setting)
+    # The server with the other value may be the one that loses writes.
+    is_unsafe = not keys[0].unit and name not in product.harmless.split()
+    if is_unsafe or name in product.affects_outages:
+        draft.report(name, is_unsafe, reason=f"the servers do not all have the same {name}")
+    else:
+        draft.guess(EFFECTIVE_SETTINGS, f"the last value of {name} applies to every server")

@@ -25,6 +25,7 @@ from capray.addons.configs.entries import Entry, Section, as_running, printable
 from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.file_formats.variables import apply_environments
 from capray.addons.configs.file_formats.volumes import CONFIG_MAPS
+from capray.addons.configs.premise import IMAGE_SCRIPTS
 from capray.addons.configs.products import formats
 from capray.addons.configs.values import keys_by_name
 from capray.common.theme import join_names
@@ -193,6 +194,6 @@ def _apply_first_start(draft: Draft, script: Section, users: Sequence[ContainerS
             f"restarts the server after the scripts in {FIRST_START}."
         )
     else:
-        draft.decide(f"your image does not restart the server after {_name(script)}")
+        draft.guess(IMAGE_SCRIPTS, f"your image does not restart the server after {_name(script)}")
         return
     script.entries = []

@@ -271,7 +271,7 @@ def _compare_key(
     ):
         draft.disputed_settings.add(keys[0].setting)
         whose = "the primary's value" if is_known else "the last value"
-        draft.decide(f"{whose} of {name} applies to every server")
+        draft.notes.append(f"Every simulated server has {whose} of {name}.")
         reason = f"the servers do not all have the same {name}"
         if name not in formats()[policy].harmless.split():
             draft.report(name, reason=reason)

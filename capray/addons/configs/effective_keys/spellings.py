@@ -42,6 +42,8 @@ def _correct_spelling(policy: str, entry: Entry, section: Section) -> str:
         return ""  # A default needs no check, and the user is free to name an Ansible variable.
     if section.kind == "code" and (entry.key != entry.place.key or entry.place.form == "env"):
         return ""  # The application translates its own key for the client library.
+    if entry.place.form == "flags" and re.fullmatch(formats()[policy].launcher_flags, entry.key):
+        return ""  # A launcher likewise translates its own flags for the server.
     if _is_variable(entry, section) and entry.file not in config_files(policy):
         return name if _is_misspelled_variable(policy, entry, name) else ""
     if entry.place.form != "flags" and entry.key == formats()[policy].file_spellings.get(name):

@@ -36,10 +36,11 @@ def chart_section(
     section = Section(list(entries), nodes=nodes, kind="bitnami")
     section.notes.append(f"The defaults are those of Bitnami's chart {chart}.")
     if values.chart_major is not None and f" {values.chart_major}." not in chart:
-        section.deciding.append(f"version {values.chart_major} of the chart works like {chart}")
+        section.guesses.append(f"version {values.chart_major} of the chart works like {chart}")
         tag = ""
-    tag = values["image.tag"].text or next((b["image.tag"].text for b in blocks), "") or tag
-    section.image = f"chart:{tag}"
+    own_tag = values["image.tag"].text or next((b["image.tag"].text for b in blocks), "")
+    section.image = f"chart:{own_tag or tag}"
+    section.has_default_tag = not own_tag
     if blocks:
         read_role_block(section, values, renders=())
     for block in blocks or [values]:

@@ -39,7 +39,6 @@ _TOOL = (
     r"|api|monitor(?:ing)?|metrics|test(?:s|er)?|check(?:er)?|load(?:er)?|gen|job|create|topics?|tools?"
     r"|cat|shell)(?![a-z])"
 )
-UNSEEN_SETTINGS = "the images and their scripts change no setting"
 _SCRIPT = re.compile(r"\.(?:sh|sql)\b|initdb|\b(?:sed|echo|cat|printf|envsubst) ")
 _ECHO = re.compile(r"""\becho +\\?(["'])([^"'\n]{1,200}?)\\?\1 *>""")
 _QUOTED = r"""'[^'\n]{0,200}'|"[^"\n]{0,200}\""""
@@ -87,7 +86,8 @@ def container_sections(
     targets = " ".join(scalars(container["volumes"].tree))
     # The build directory and the mounted files reveal what an image of the user's own runs.
     files = [] if image else _CONFIG_FILE.findall(targets) + re.findall(r"/var/lib/\w+", targets)
-    build = " ".join([*scalars(container["build"].tree), *files])
+    sources = (container[key].text for key in ("build", "build.context", "build.dockerfile"))
+    build = " ".join([*filter(None, sources), *files])
     keys = " ".join(entry.key for entry in environment)
     hints = f"{name} {image} {build} {command} {keys} {targets}".lower()
     product, refused = _server_product(name, image, build, command, environment)
@@ -115,9 +115,7 @@ def container_sections(
     server.mounts = mounts
     is_proven = _runs_server(product, command) or product_by_keys(environment)
     server.is_guessed = not is_proven and (is_custom or _has_other_command(command))
-    server.may_be_idle = _may_run_no_server(server, command, has_keys=bool(is_proven))
-    if is_custom or _SCRIPT.search(hints):
-        server.deciding.append(UNSEEN_SETTINGS)
+    server.runs_scripts = is_custom or bool(_SCRIPT.search(hints))
     server.is_only_named = server.is_guessed and not product_by_name(f"{image} {build}")
     _set_count(server, count)
     server.container = Container(name, image, command, environment, mounts, server.nodes)
@@ -214,10 +212,9 @@ def _set_count(server: Section, count: Cursor | int) -> None:
         server.nodes = count
     elif "$" in count.text:
         server.nodes = ASSUMED_NODES
-        server.has_assumed_count = True
-        server.deciding.append(f"the placeholder for a number of replicas is {ASSUMED_NODES}")
     else:
         server.nodes = count.count(1)
+        server.has_stated_size = bool(count.text) and not server.is_guessed
 
 
 def _replicas(count: Cursor | int) -> int:
@@ -245,27 +242,6 @@ def _only_sleeps(command: str) -> bool:
     (True, False)
     """
     return bool(_IDLE.fullmatch(" ".join(re.sub("[\"']", "", command).split())))
-
-
-def _may_run_no_server(server: Section, command: str, has_keys: bool) -> bool:
-    """Return whether the files leave open if a container runs its product's server.
-
-    A server's keys prove nothing beside another program, because tools often share the servers'
-    variables. They do show that a script or an unknown image is meant to start the server. An image
-    that has exactly the product's name runs the server by default, whoever publishes it.
-    """
-    if _runs_server(server.product, command):
-        return False
-    if not _has_other_command(command):
-        image_name = server.image.rpartition("/")[2].partition(":")[0]
-        is_plain = re.fullmatch(formats()[server.product].names, image_name)
-        return server.has_own_image and not (has_keys or is_plain)
-    launcher = (
-        rf"(?:^|-\w*c |&& |; |\n|exec )[\s\"']*(?:\S*/)?(?:{formats()[server.product].launchers})"
-    )
-    if re.search(rf"{launcher}(?=[\s\"']|$)", command):
-        return False
-    return not (has_keys and ".sh" in command)
 
 
 def _server_product(

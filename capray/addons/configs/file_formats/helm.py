@@ -261,9 +261,10 @@ def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Sectio
     sections = [replace(section, product=best.policy) for section in best.chart.read(values)]
     for section in sections:
         section.cluster = f"chart {id(values.tree)}"
+        section.has_stated_size = bool(values[best.chart.counts[0]].text)
     read_other_stop_keys(sections, values)
     if not best.names_publisher:
-        sections[0].deciding.append(f"the values are for {title}")
+        sections[0].guesses.append(f"the values are for {title}")
     return sections
 
 

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 from capray.addons.configs.entries import Entry, Section, is_secret_key, placed
 from capray.addons.configs.file_formats.containers import (
-    UNSEEN_SETTINGS,
     container_sections,
     is_configuration,
     is_data_directory,
@@ -118,7 +117,11 @@ def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
     for policy in sorted(formats(), key=lambda policy: policy != resource.loader.policy):
         for known, read in formats()[policy].resources.items():
             if known == label or (not resource["apiVersion"] and known.endswith(label)):
-                sections = [replace(section, product=policy) for section in read(resource)]
+                is_stated = any(_has_value(resource, path) for path in formats()[policy].sizes)
+                sections = [
+                    replace(section, product=policy, has_stated_size=is_stated)
+                    for section in read(resource)
+                ]
                 read_other_stop_keys(sections, resource["spec"])
                 if sections and _has_temporary_storage(resource["spec"]):
                     sections[0].unsafe.append("emptyDir")
@@ -137,6 +140,14 @@ def _sections(resource: Cursor, maps: dict[str, Cursor]) -> list[Section]:
         return [Section(product=nearest, kind="operator", refused=refused)]
     name = f"the custom resource {kind} of {label.partition('/')[0]}"
     return [Section(product=product_by_name(label), kind="unknown", refused=name)]
+
+
+def _has_value(value: Cursor, path: str) -> bool:
+    """Return whether a dotted path leads to a scalar. Below a list, it must do so in every item."""
+    if isinstance(value.tree, list):
+        return all(_has_value(item, path) for item in value.children())
+    key, _, rest = path.partition(".")
+    return _has_value(value.child(key), rest) if path else bool(value.text)
 
 
 def _has_temporary_storage(value: Cursor) -> bool:
@@ -183,7 +194,7 @@ def _read_server_pod(
     read_stop_keys(server, *(each["lifecycle"] for each in pod["containers"].children()))
     init_containers = pod["initContainers"].children()
     if init_containers:  # They often copy and edit the server's configuration.
-        server.deciding.append(UNSEEN_SETTINGS)
+        server.runs_scripts = True
     copied = {mount.source for user in init_containers for mount in pod_mounts(user, pod, maps)}
     server.volumes = [it for it in pod_mounts(container, pod, maps) if it.source not in copied]
     volumes = {volume["name"].text: volume for volume in pod["volumes"].children()}

@@ -94,7 +94,7 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
         for section in sections:
             section.path = loader.path
             if is_conditional:
-                section.deciding.append(f"all branches of the template {loader.name} apply")
+                section.guesses.append(f"all branches of the template {loader.name} apply")
     return found
 
 

@@ -41,8 +41,8 @@ def _records(lines: list[str], name: str, value: str) -> list[Entry]:
 def output_section(entries: list[Entry], usual_key: str) -> list[Section]:
     """Return the section of a server's output. Only a complete output has the key `usual_key`."""
     is_whole = any(entry.key == usual_key for entry in entries)
-    deciding = [] if is_whole else ["the settings that the output lacks have their defaults"]
-    return [Section(entries, deciding=deciding)] if entries else []
+    guesses = [] if is_whole else ["the settings that the output lacks have their defaults"]
+    return [Section(entries, guesses=guesses)] if entries else []
 
 
 def parse_bare_rows(text: str, separator: str) -> list[Entry]:

@@ -23,10 +23,12 @@ from capray.addons.configs.table_of_faults.fault_trials import (
     worst_of_family,
     worst_row,
 )
+from capray.addons.configs.table_of_faults.open_premises import describe_premise
 from capray.addons.configs.table_of_faults.read_routing import describe_read_routing
 from capray.addons.configs.table_of_faults.requirements import (
     POWER_FAILURE,
     UNEXPIRED_TIMEOUT,
+    describe_accepted_keys,
     describe_unknown_keys,
     describe_unsafe_keys,
 )
@@ -63,11 +65,7 @@ def title(config: ClusterConfig) -> str:
 
 # ---- the summary ---------------------------------------------------------------------------------
 def headline(table: FaultTable) -> str:
-    """Return one sentence on the most harmful fault, with the assumptions that decide it.
-
-    Those are the zones of the voters and the last assumption of the files, because a format ends
-    with the assumptions on clients and on failover.
-    """
+    """Return one sentence on the most harmful fault, with the open premises and the voters' zones."""
     worst, config, is_safe = table.worst, table.config, not describe_loss_doubts(table, table.rows)
     if any(worst.outcome):
         level = f" at consistency level {worst.level}" if worst.level else ""
@@ -79,7 +77,9 @@ def headline(table: FaultTable) -> str:
         if is_confirmed(table, STALE):
             harms.append("causes a stale read")
         result = f"none of these faults {join_names(harms or ['has a confirmed result'], 'or')}"
-    clauses = [*(config.deciding[-1:] if config else ()), _voter_zones(table).assumption]
+    names = [it.name for it in (config.premises if config else ()) if it.status == "open"]
+    unsettled = f"the open premises hold ({', '.join(names)})" if names else ""
+    clauses = [_voter_zones(table).assumption, describe_accepted_keys(config), unsettled]
     if assumed := " and that ".join(filter(None, clauses)):
         result += f", assuming that {assumed}"
     return f"{_capitalize(result)}."
@@ -89,11 +89,15 @@ def _voter_zones(table: FaultTable) -> VoterZones:
     return describe_voter_zones(table.scenario, table.config.external_nodes if table.config else ())
 
 
-def assumptions(config: ClusterConfig) -> list[str]:
-    """Return the nearest model and the assumptions as sentences, without the headline's own."""
-    stated = [f"It is assumed that {clause}." for clause in config.deciding[-1:]]
-    notes = [note for note in config.notes if note not in stated]
-    return [f"{config.nearest}.", *notes] if config.nearest else notes
+def premises(config: ClusterConfig) -> list[str]:
+    """Return a description of each premise, with the open premises first."""
+    ordered = sorted(config.premises, key=lambda premise: premise.status != "open")
+    return list(map(describe_premise, ordered))
+
+
+def notes_on_files(config: ClusterConfig) -> list[str]:
+    """Return the nearest model and the remarks on the files, as sentences."""
+    return [f"{config.nearest}.", *config.notes] if config.nearest else config.notes
 
 
 def _harm(row: FaultRow, is_safe: bool) -> str:
@@ -464,7 +468,11 @@ def _describe_other_lengths(table: FaultTable) -> Iterator[str]:
     if lengths_us := {us for row in table.rows for us in row.fault.other_lengths_us}:
         count = f"{len(lengths_us)} shorter lengths" if len(lengths_us) > 1 else "a shorter length"
         is_shown = any(row.fault.shortened_from for row in table.rows)
-        result = "the worst has its own row" if is_shown else "none was clearly worse"
+        result = (
+            "the worst outage or loss has its own row"
+            if is_shown
+            else "none caused a clearly longer outage or larger loss"
+        )
         yield f"Partitions were also tried with {count} around the timeouts, and {result}."
 
 

@@ -18,6 +18,7 @@ from capray.addons.configs.table_of_faults.fault_trials import (
     LEAST_OUTAGE_US,
     OUTAGE,
     REQUESTS_PER_SECOND,
+    STALE,
     FaultRow,
     FaultRunner,
     Progress,
@@ -150,26 +151,29 @@ class FaultTable(NamedTuple):
         return risks
 
     def violations(self, constraints: Sequence[Constraint]) -> list[str]:
-        """Describe each condition that a trial violates or that cannot be confirmed."""
-        return list(filter(None, map(self._describe_violation, constraints)))
+        """Describe each condition that a trial violates, and then each that cannot be confirmed."""
+        ordered = sorted(constraints, key=lambda it: not self.violating_faults(it))
+        return list(filter(None, map(self._describe_violation, ordered)))
+
+    def violating_faults(self, constraint: Constraint) -> list[str]:
+        """Return the names of the faults in which a trial proves that a condition is violated."""
+        if may_overstate(self.config, constraint.measure):
+            return []
+        rows = self._rows_for(constraint)
+        return [_name(row) for row in rows if any(map(constraint.is_violated_by, row.all_trials))]
 
     def _describe_violation(self, constraint: Constraint) -> str:
-        violated: list[str] = []
+        if violated := self.violating_faults(constraint):
+            return f"{constraint.text} is violated when {', or '.join(violated)}"
         unknown: dict[str, list[str]] = {}
         lasting: dict[str, list[str]] = {}
-        can_violate = not may_overstate(self.config, constraint.measure)
         for row in self._rows_for(constraint):
-            name = f"{row.fault.name} (at {row.level})" if row.level else row.fault.name
-            if can_violate and any(map(constraint.is_violated_by, row.all_trials)):
-                violated.append(name)
-            elif reason := _why_trials_cannot_decide(constraint, row):
-                unknown.setdefault(reason, []).append(name)
+            if reason := _why_trials_cannot_decide(constraint, row):
+                unknown.setdefault(reason, []).append(_name(row))
             elif not row.fault.is_short and (
                 reason := max(why_fault_is_too_short(constraint, one) for one in row.all_trials)
             ):
-                lasting.setdefault(reason, []).append(name)
-        if violated:
-            return f"{constraint.text} is violated when {', or '.join(violated)}"
+                lasting.setdefault(reason, []).append(_name(row))
         reasons = [
             *_join_rows(unknown),
             why_requirements_cannot_pass(self.config, constraint.measure),
@@ -211,6 +215,10 @@ class FaultTable(NamedTuple):
         ]
 
 
+def _name(row: FaultRow) -> str:
+    return f"{row.fault.name} (at {row.level})" if row.level else row.fault.name
+
+
 def _why_trials_cannot_decide(constraint: Constraint, row: FaultRow) -> str:
     return max(map(constraint.why_unknown, row.all_trials))
 
@@ -218,11 +226,12 @@ def _why_trials_cannot_decide(constraint: Constraint, row: FaultRow) -> str:
 def why_cell_is_unconfirmed(row: FaultRow, config: ClusterConfig | None, metric: str) -> str:
     """Return why `--require` would not confirm a row's value of `metric` as a limit, or "".
 
-    The cell of an outage also gives the outage of the slowest node, which is then the limit.
+    Open premises do not count here, because the table lists them once. The cell of an outage also gives the outage of the slowest node, which is then the limit.
     """
     columns = (OUTAGE, NODE_OUTAGE) if metric == OUTAGE else (metric,)
     largest = max(trial.get(column) or 0 for trial in row.all_trials for column in columns)
-    limit = max(largest, LEAST_OUTAGE_US) if metric == OUTAGE else largest
+    shown = {OUTAGE: LEAST_OUTAGE_US, STALE: row.outcome.stale_read_fraction}
+    limit = max(largest, shown.get(metric, 0))
     return (
         describe_unconfirmed_keys(config, metric)
         or (describe_unread_stop_keys(config) if row.fault.is_planned else "")

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.addons.choose.planned_fractions import measure_planned_fractions
+from capray.addons.choose.planned_fractions import PLANNED_FRACTIONS, measure_planned_fractions
 from capray.addons.configs.advice import Settings
 from capray.addons.configs.table_of_faults.fault_length import (
     find_lasting_harms,
@@ -228,7 +228,8 @@ def outcome_of(metrics: Mapping[str, Any]) -> Outcome:
     has_no_end = metrics.get(OUTAGE) is not None and read(metrics, OUTAGE).position is None
     is_outage = outage_us >= LEAST_OUTAGE_US or has_no_end
     lost_us = max(metrics.get("lost_write_time_us") or 0, 1) if metrics.get("lost_writes") else 0
-    stale = metrics.get("stale_read_fraction") or 0.0
+    # The time that a trial needs to settle must not dilute the fraction.
+    stale = max(one.get(STALE) or 0.0 for one in (metrics, metrics.get(PLANNED_FRACTIONS, {})))
     return Outcome(lost_us, max(outage_us, 1) if is_outage else 0, stale)
 
 

@@ -38,7 +38,7 @@ def render_page(
 ) -> str:
     """Return an HTML page with the table of faults and the recommended change of settings.
 
-    The page also lists the settings that came from the user's files, and capray's assumptions.
+    The page also lists the settings that came from the user's files, and the premises.
     """
     parts = [
         f'<p class="faint">{escape(describe.title(config))}</p>',
@@ -70,7 +70,8 @@ def render_page(
     lists = {
         "Settings used": [f"{pair} ({source})" for pair, source in describe.used_settings(config)],
         "Keys that matter but are not modelled": unmodelled_keys(config),
-        "Assumptions": describe.assumptions(config),
+        "Premises": describe.premises(config),
+        "Notes": describe.notes_on_files(config),
     }
     parts += [_list(f"<h2>{heading}</h2>", items) for heading, items in lists.items()]
     if config.ignored:

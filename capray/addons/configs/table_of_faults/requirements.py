@@ -6,31 +6,44 @@ same holds for conditions on lost writes if writes can be lost in a way that no 
 shows: by a promotion by hand, a power failure of all nodes, or a timeout that outlasts every fault.
 A value that grows with the length of the fault confirms no limit either, and neither does a planned
 stop whose hook was not read. Some keys lose no writes, but leave outages and locks unconfirmed, or
-stale reads and convergence.
+stale reads and convergence. An open premise (`open_premises.py`) is accepted in the same way.
 """
 
 import shlex
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
-from capray.addons.configs.cluster import ClusterConfig
+from msgspec.structs import replace
+
+from capray.addons.configs.cluster import NODES, ClusterConfig
 from capray.addons.configs.entries import normalize
+from capray.addons.configs.premise import COORDINATION, RELEASE
 from capray.addons.configs.source import replace_fields
+from capray.addons.configs.table_of_faults.open_premises import (
+    ACCEPT_OPTION,
+    find_premises,
+    name_open_premises,
+)
 from capray.common.theme import format_count, join_names
-from capray.errors import warn_input
+from capray.errors import refused_because, warn_input
 from capray.measures.applications import locks, logs
-from capray.measures.measure import DEFINED, definition_of
+from capray.measures.measure import DEFINED, definition_of, phase_of
 from capray.measures.service import clients
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.faults import Fault
 
-ACCEPT_OPTION = "--accept-unmodelled"
 MANUAL_PROMOTION = "manual-promotion"
 POWER_FAILURE = "power-failure"
 UNEXPIRED_TIMEOUT = "unexpired-timeout"
 LONGER_FAULT = "longer-fault"
 STOP_HOOK = "stop-hook"
 RISKS = (MANUAL_PROMOTION, POWER_FAILURE, UNEXPIRED_TIMEOUT, LONGER_FAULT, STOP_HOOK)
+_REPLACED_BY_PREMISES = {
+    "server-count": NODES,
+    "member-list": NODES,
+    "coordination-service": COORDINATION,
+    "old-version": RELEASE,
+}
 _OF_OUTAGES_AND_LOCKS = (
     *DEFINED["Availability"],
     *locks.DEFINITIONS,
@@ -39,18 +52,27 @@ _OF_OUTAGES_AND_LOCKS = (
 
 
 def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> ClusterConfig:
-    """Return the cluster with `keys` as an assumption instead of as unsafe keys.
+    """Return the cluster with the premises, risks and unsafe keys in `keys` accepted.
 
-    A key that is not unsafe only causes a note, so that a CI job keeps working after the key has
-    been removed from the files or has been modelled.
+    Any other name only causes a note, so that a CI job keeps working after a key has been removed
+    from the files or has been modelled. Raises InputError for a name that a premise has replaced.
     """
-    risks = [risk for risk in RISKS if risk in (*config.accepted_risks, *keys)]
+    for key in keys:
+        if premise := _REPLACED_BY_PREMISES.get(key):
+            reason = f"the premise {premise} has replaced it. Use {ACCEPT_OPTION} {premise}"
+            raise refused_because("accept-unmodelled", key, reason)
+    open_premises = [it.name for it in config.premises if it.status in ("open", "accepted")]
+    risks = list(dict.fromkeys([*config.accepted_risks, *(key for key in keys if key in RISKS)]))
     config = replace_fields(
         config,
+        premises=[
+            replace(it, status="accepted") if it.status == "open" and it.name in keys else it
+            for it in config.premises
+        ],
         accepted_risks=risks,
         accepts_manual_promotion=config.accepts_manual_promotion or MANUAL_PROMOTION in risks,
     )
-    keys = [key for key in keys if key not in RISKS]
+    keys = [key for key in keys if key not in (*RISKS, *open_premises)]
     names = (
         *config.unsafe,
         *config.unsafe_with_several_faults,
@@ -62,14 +84,12 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
     for key in keys:
         if normalize(key) not in unsafe:
             warn_input(
-                f"{ACCEPT_OPTION} {key!r} has no effect, because the keys that need it are: "
-                f"{', '.join(unsafe.values()) or 'none'}"
+                f"{ACCEPT_OPTION} {key!r} has no effect, because the names that need it are: "
+                f"{', '.join([*open_premises, *unsafe.values()]) or 'none'}"
             )
     accepted = [key for name, key in unsafe.items() if name in map(normalize, keys)]
     if not accepted:
         return config
-    subject = "risk {} does" if len(accepted) == 1 else "risks {} do"
-    clause = f"the accepted {subject.format(join_names(accepted))} not change the result"
 
     def remaining(reasons: dict[str, str]) -> dict[str, str]:
         return {key: reason for key, reason in reasons.items() if key not in accepted}
@@ -81,9 +101,15 @@ def accept_unmodelled_keys(config: ClusterConfig, keys: Sequence[str]) -> Cluste
         unsafe_for_staleness=[key for key in config.unsafe_for_staleness if key not in accepted],
         unsafe_with_several_faults=remaining(config.unsafe_with_several_faults),
         unsafe_with_new_nodes=remaining(config.unsafe_with_new_nodes),
-        deciding=[*config.deciding, clause],
-        notes=[*config.notes, f"It is assumed that {clause}."],
+        accepted_risks=[*risks, *accepted],
     )
+
+
+def describe_accepted_keys(config: ClusterConfig | None) -> str:
+    """Return a clause on the accepted risks that come from the files, or "" if there are none."""
+    keys = [key for key in (config.accepted_risks if config else ()) if key not in RISKS]
+    subject = "risk {} does" if len(keys) == 1 else "risks {} do"
+    return f"the accepted {subject.format(join_names(keys))} not change the result" if keys else ""
 
 
 def describe_unsafe_keys(config: ClusterConfig | None) -> str:
@@ -180,8 +206,15 @@ def may_overstate(config: ClusterConfig | None, column: str) -> bool:
 
     A trial that exceeds a limit then proves no violation. The condition still cannot pass, because
     the key that needs the stand-in leaves it unconfirmed. Once that key is accepted, the trial counts.
+    An open premise on the recovery has the same effect on the metrics that begin after the fault.
     """
-    if config is None or definition_of(column) not in _OF_OUTAGES_AND_LOCKS:
+    metric = definition_of(column)
+    is_after_fault = phase_of(column) == "after" or (metric and metric.starts_at_heal)
+    if is_after_fault and any(
+        it.affects == "recovery" for it in find_premises(config, "open", [column])
+    ):
+        return True
+    if config is None or metric not in _OF_OUTAGES_AND_LOCKS:
         return False
     return any(key in (*config.unsafe, *config.unsafe_for_outages) for key in config.pessimistic)
 
@@ -207,9 +240,11 @@ def describe_unconfirmed_results(config: ClusterConfig | None) -> str:
 
 def why_requirements_cannot_pass(config: ClusterConfig | None, column: str = "") -> str:
     """Return why a cluster confirms no condition on `column` and what to do about it, or ""."""
-    if config is None or not (because := describe_unconfirmed_keys(config, column)):
-        return ""
-    return with_accept_option(because, [*config.unsafe, *_keys_for_column(config, column)])
+    reasons = [name_open_premises(config, column)]
+    if config and (because := describe_unconfirmed_keys(config, column)):
+        names = [*config.unsafe, *_keys_for_column(config, column)]
+        reasons.insert(0, with_accept_option(because, names))
+    return ", and because ".join(filter(None, reasons))
 
 
 def with_accept_option(reason: str, names: Sequence[str]) -> str:

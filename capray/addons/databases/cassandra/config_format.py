@@ -29,7 +29,7 @@ from dataclasses import replace
 from typing import get_args
 
 from capray.addons.configs.cluster import Draft
-from capray.addons.configs.contradictions import report_different_names
+from capray.addons.configs.contradictions import check_cluster_names
 from capray.addons.configs.effective_keys.jvm_flags import (
     drop_jvm_flags,
     keys_of_file,
@@ -38,7 +38,6 @@ from capray.addons.configs.effective_keys.jvm_flags import (
 from capray.addons.configs.effective_keys.servers import list_servers
 from capray.addons.configs.entries import Entry, Section, defaults, normalize
 from capray.addons.configs.file_formats.bitnami import chart_section
-from capray.addons.configs.file_formats.containers import UNSEEN_SETTINGS
 from capray.addons.configs.file_formats.stop_keys import CHART_HOOK, read_pod_stop
 from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.file_formats.yaml_files import as_mapping
@@ -59,6 +58,7 @@ from capray.addons.databases.cassandra.config_cql import (
 from capray.addons.databases.cassandra.config_harms import HARMS
 from capray.addons.databases.cassandra.config_hints import DISABLED, SIZE_LIMIT, THROTTLE
 from capray.addons.databases.cassandra.config_placement import apply_placement, shipped_tokens
+from capray.addons.databases.cassandra.config_premises import PREMISES
 from capray.addons.databases.cassandra.config_rack_files import (
     GOSSIPING_SNITCH,
     LISTED_NODE,
@@ -195,7 +195,7 @@ def _drop_variables_of_official_image(draft: Draft) -> None:
     """Drop the variables for harmful keys, none of which the official image's entry point reads."""
     harms = set(map(normalize, HARMS))
     for server in draft.servers:
-        is_plain = not (server.container.command or UNSEEN_SETTINGS in server.deciding)
+        is_plain = not (server.container.command or server.runs_scripts)
         if is_plain and re.search(official_image("cassandra"), server.image):
             for entry in [e for e in server.entries if e.prefix and e.names[1] in harms]:
                 drop_variable(draft, server, entry)
@@ -233,15 +233,7 @@ def complete_cassandra(draft: Draft) -> None:
     `draft` is the scenario that is being built from those files. It receives the numbers of nodes
     and data centers, and the consistency levels that a driver's configuration sets.
     """
-    centers = apply_placement(draft)
-    if not draft.is_set("replication_factor"):
-        assumed = min(3, draft.nodes // centers)
-        draft.decide(
-            f"keyspaces have {assumed} replicas" if assumed > 1 else "keyspaces have 1 replica",
-            f"No keyspace is defined, so a replication factor of {assumed} is assumed. "
-            "Pass your schema with --config, or use --set replication_factor=N.",
-            lacking=["replication_factor"],
-        )
+    apply_placement(draft)
     if draft.value("commit_failure_policy").lower() == "ignore":
         draft.report("commit_failure_policy")  # The node keeps serving without its commit log.
     if any(
@@ -311,8 +303,9 @@ def _apply_max_interval(draft: Draft) -> None:
 def _compare_nodes(draft: Draft) -> None:
     """Report nodes that do not agree on their cluster's name, or on how to place the replicas."""
     servers = list_servers("cassandra", draft)
-    names = [server.value("cluster_name") or "Test Cluster" for server in servers]
-    report_different_names(draft, names, "cluster_name")
+    # The default counts as no name, because a file that was not given may have another.
+    names = [server.value("cluster_name").removeprefix("Test Cluster") for server in servers]
+    check_cluster_names(draft, names, "cluster_name")
     has_sites = draft.is_set("racks") or draft.is_set("datacenters") or draft.zones
     if has_sites and "endpoint_snitch" in draft.disputed_settings:
         reason = "the servers do not all have the same endpoint_snitch"
@@ -370,7 +363,6 @@ FORMAT = ConfigFormat(
     prefixes=r"cassandra(?:_cfg(?:_yaml|_rackdc)?)?",
     client_keys=r"(?:cassandra|java\.driver\.(?:basic|profiles))\."
     r"((?:(?:read|write)s\.basic\.)?request\.consistency)$",
-    launchers="cassandra",
     clients="cqlsh",
     tools="reaper|stargate|medusa",
     is_yaml=True,
@@ -441,6 +433,8 @@ FORMAT = ConfigFormat(
         _BADNESS,
     ),
     complete=complete_cassandra,
+    premises=PREMISES,
+    sizes=("spec.size", "spec.cassandra.datacenters.size"),
     fold_key=str,
     read_paths=(
         # The Dockerfile links the second directory to the first.

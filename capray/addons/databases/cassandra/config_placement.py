@@ -4,8 +4,8 @@ import re
 from collections import Counter
 from collections.abc import Iterable
 
-from capray.addons.configs.cluster import Draft
-from capray.addons.configs.contradictions import MEMBER_LIST
+from capray.addons.configs.cluster import NODES, Draft
+from capray.addons.configs.premise import TOPOLOGY
 from capray.addons.configs.topology import count_listed
 from capray.addons.databases.cassandra.config_hints import apply_hints
 from capray.addons.databases.cassandra.config_rack_files import (
@@ -31,21 +31,23 @@ def shipped_tokens(version: str) -> int:
     return 256 if version.partition(".")[0] in ("2", "3") else 16
 
 
-def apply_placement(draft: Draft) -> int:
-    """Set the nodes, data centres, factors, racks, tokens and hints, and count the centres."""
+def apply_placement(draft: Draft) -> None:
+    """Set the nodes, data centres, factors, racks, tokens and hints."""
     snitch = find_snitch(draft)
     centres = _count_servers(list_sites(draft, snitch))
     is_simple_snitch = not snitch or snitch.endswith("SimpleSnitch")
     if len(centres) > 1 and is_simple_snitch:
         draft.report("CASSANDRA_DC", is_unsafe=False)
-        draft.decide(
-            "the nodes form one data center",
+        draft.notes.append(
             "CASSANDRA_DC or dc has no effect with the default SimpleSnitch, so one data center is "
             "simulated.",
         )
         # The servers of each named data centre can still fail together.
         centres = {"": Counter({name: racks.total() for name, racks in centres.items()})}
     count = _apply_datacenters(draft, centres)
+    names_all = all(centres) and sum(racks.total() for racks in centres.values()) == draft.nodes
+    if snitch.endswith("SimpleSnitch") or (snitch in _RACK_AWARE and names_all):
+        draft.settle(TOPOLOGY)
     _apply_factors(draft, list(centres), count)
     if snitch in _RACK_AWARE:
         # Both snitches order the replicas alike (AbstractNetworkTopologySnitch).
@@ -61,7 +63,6 @@ def apply_placement(draft: Draft) -> int:
     apply_hints(draft, {"datacenter1"} if is_simple_snitch else {*centres} or {""})
     _assume_tokens(draft)
     _report_single_token(draft, count)
-    return count
 
 
 def _count_servers(sites: Iterable[Site]) -> Centres:
@@ -94,18 +95,17 @@ def _apply_datacenters(draft: Draft, centres: Centres) -> int:
     if draft.value("dc", "datacenter") or any(centres):
         count = len(sizes) or count
     elif sizes and count > 1:  # The servers get their data centers from files that were not read.
-        draft.decide(f"the servers form the keyspace's {count} data centers, of equal sizes")
+        draft.guess(
+            TOPOLOGY, f"the servers form the keyspace's {count} data centers, of equal sizes"
+        )
         if sum(sizes) % count:
             draft.report("size", reason=f"the servers do not divide into {count} data centers")
     factor = max(3, draft.settings.get("replication_factor", 0), *_keyspace_factors(draft).values())
     at_least = max(count_listed(draft.value("seeds")), count * factor)
-    if not sizes and not draft.nodes and at_least > 3:
-        draft.decide(f"the cluster has {at_least} nodes")
     given = sum(sizes)
     needed = max(count_listed(draft.value("seeds")), draft.settings.get("replication_factor", 0))
     if 0 < given < needed and not (draft.servers or draft.nodes):
-        reason = f"the seeds or the keyspace need {needed} nodes, but the rack files give {given}"
-        draft.report(MEMBER_LIST, reason=reason)
+        draft.guess(NODES, f"the rack files give only {given} of the nodes")
         draft.nodes = at_least
     fits = draft.set_nodes(given or (at_least if at_least > 3 else 0))
     count = min(count, draft.nodes)

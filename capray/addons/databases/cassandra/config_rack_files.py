@@ -9,11 +9,11 @@ import re
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.addons.configs.cluster import Draft
-from capray.addons.configs.contradictions import MEMBER_LIST
+from capray.addons.configs.cluster import NODES, Draft
 from capray.addons.configs.entries import Entry, Section, last_value
 from capray.addons.configs.file_formats.line_files import parse_lines, parse_properties
 from capray.addons.configs.file_formats.loader import Loader
+from capray.addons.configs.premise import TOPOLOGY as TOPOLOGY_PREMISE
 from capray.addons.configs.topology import container_entries, mounted_files
 
 GOSSIPING_SNITCH, FILE_SNITCH = "GossipingPropertyFileSnitch", "PropertyFileSnitch"
@@ -72,7 +72,7 @@ def find_snitch(draft: Draft) -> str:
         return snitch
     for role, reader in ((RACKDC, GOSSIPING_SNITCH), (TOPOLOGY, FILE_SNITCH)):
         if _files(draft, role):
-            draft.decide(f"the snitch is {reader}")
+            draft.guess(TOPOLOGY_PREMISE, f"the snitch is {reader}")
             return reader
     return ""
 
@@ -115,7 +115,7 @@ def _topology(draft: Draft, key: str) -> list[Site]:
         for file in _files(draft, TOPOLOGY)
     ]
     if len({tuple(sorted(sites)) for sites in lists}) > 1:
-        draft.report(MEMBER_LIST, reason=f"the servers disagree on {TOPOLOGY}")
+        draft.report(TOPOLOGY, reason=f"the servers disagree on {TOPOLOGY}")
     return lists[-1] if lists else []
 
 
@@ -128,10 +128,10 @@ def _listed_sites(draft: Draft) -> list[Site]:
     count = len(draft.servers) or draft.nodes or len(sites)
     sites += _topology(draft, OTHER_NODES) * (count - len(sites))
     if len(sites) < count or len(sites) > len(draft.servers) > 1:
-        reason = f"the cluster has {count} servers, but {TOPOLOGY} lists {len(sites)}"
-        draft.report(MEMBER_LIST, reason=reason)
-    elif not (draft.servers or draft.nodes):
-        draft.decide(f"{TOPOLOGY} lists exactly the cluster's nodes")
+        clause = f"{TOPOLOGY} is right, although it lists {len(sites)} of {count} servers"
+        draft.guess(TOPOLOGY_PREMISE, clause)
+    elif not draft.servers:
+        draft.guess(NODES, f"{TOPOLOGY} lists exactly the cluster's nodes")
     return sites or _container_sites(draft)
 
 
@@ -160,17 +160,13 @@ def _host_sites(draft: Draft, snitch: str) -> list[Site]:
     listed = _topology(draft, LISTED_NODE)
     # A cluster that has moved to gossip keeps the old file, unless that file is only the sample.
     if snitch == GOSSIPING_SNITCH and 0 < len(own) < len(listed) and set(own) <= set(listed):
-        draft.decide(f"{TOPOLOGY} lists exactly the cluster's nodes")
+        draft.guess(NODES, f"{TOPOLOGY} lists exactly the cluster's nodes")
         return listed
     if listed:
         draft.notes.append(f"{TOPOLOGY} is not applied, because the snitch is not {FILE_SNITCH}.")
     if len(own) == 1:
-        draft.decide(
-            "all nodes of a data center are in one rack",
-            f"Only one {RACKDC} was given, so all nodes of a data center are assumed to be in one "
-            "rack. Otherwise pass the file of each node.",
-        )
+        draft.guess(TOPOLOGY_PREMISE, f"the only {RACKDC} gives the rack of all nodes")
         return []
-    if own and not draft.nodes:
-        draft.decide(f"each of the {len(own)} files {RACKDC} belongs to one node")
+    if own:
+        draft.guess(NODES, f"each of the {len(own)} files {RACKDC} belongs to one node")
     return own

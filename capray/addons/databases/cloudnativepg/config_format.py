@@ -14,7 +14,9 @@ from capray.addons.configs.entries import Section, defaults
 from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.file_formats.yaml_files import as_mapping
 from capray.addons.configs.format import Chart, ConfigFormat
+from capray.addons.configs.premise import RELEASE, Premise, nodes_premise
 from capray.addons.databases.postgres.config_format import (
+    READS_PREMISE,
     SERVER_AFFECTS_OUTAGES,
     SERVER_HARMLESS,
     SERVER_KEYS,
@@ -246,5 +248,15 @@ FORMAT = ConfigFormat(
     dump="`kubectl get cluster -o yaml`",
     spell=_spell,
     complete=complete_cloudnativepg,
+    premises=(
+        nodes_premise("`kubectl cnpg status`"),
+        READS_PREMISE,
+        Premise(
+            RELEASE,
+            "the operator behaves like CloudNativePG 1.30",
+            "`kubectl get deployment -n cnpg-system -o wide`",
+        ),
+    ),
+    sizes=("spec.instances",),
     fold_key=str.lower,
 )

@@ -1,6 +1,7 @@
 """Read riak.conf, because Riak implements the design of Dynamo."""
 
 from capray.addons.configs.format import ConfigFormat
+from capray.addons.configs.premise import Premise, nodes_premise
 
 FORMAT = ConfigFormat(
     names="riak",
@@ -14,4 +15,14 @@ FORMAT = ConfigFormat(
     data_paths="platform_data_dir",
     known_keys="nodename ring_size storage_backend platform_data_dir distributed_cookie",
     fold_key=str,
+    premises=(
+        nodes_premise("`riak admin member-status`"),
+        Premise(
+            "consistency",
+            "all requests use the default bucket's n, r and w, or else the policy's defaults",
+            "`riak admin bucket-type status` and the options of your requests",
+            "give the values with --set n=N --set r=N --set w=N",
+            ("n", "r", "w"),
+        ),
+    ),
 )

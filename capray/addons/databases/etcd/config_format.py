@@ -3,10 +3,15 @@
 - Flags and variables apply unless etcd has a `config-file`.
 - Bitnami's image reads `/opt/bitnami/etcd/conf/etcd.yaml`, and its variables `ETCD_CFG_*` leave the
   answer unconfirmed. The other images read no file by themselves.
+- The releases 3.5.0 to 3.5.36, 3.6.0 to 3.6.17 and 3.7.0 to 3.7.4 lack the timeout on a member's
+  streams, so their tags select `stream_timeout=165s`. The model then overestimated the recovery of
+  one real trial, which is why the premise `recovery` stays open.
 """
 
-from capray.addons.configs.cluster import OLD_VERSION, Affects, Draft
-from capray.addons.configs.contradictions import report_different_lists, report_unlisted_servers
+import re
+
+from capray.addons.configs.cluster import NODES, Affects, Draft
+from capray.addons.configs.contradictions import check_member_list, require_one_cluster
 from capray.addons.configs.entries import Section
 from capray.addons.configs.file_formats.bitnami import GRACE, VARIABLES, chart_section
 from capray.addons.configs.file_formats.yaml_cursor import Cursor
@@ -17,8 +22,17 @@ from capray.addons.configs.format import (
     ReadPaths,
 )
 from capray.addons.configs.harm import Harm
+from capray.addons.configs.premise import (
+    RELEASE,
+    Premise,
+    has_several_nodes,
+    nodes_premise,
+    reads_premise,
+    release_premise,
+)
 from capray.addons.configs.topology import count_listed, count_servers, image_version
 from capray.addons.configs.values import keys_by_name
+from capray.policies.etcd.releases import KEEPALIVE_TIMEOUT, lacks_stream_timeout
 
 
 def _prepare(draft: Draft) -> None:
@@ -53,38 +67,42 @@ def _count_members(members: str) -> int:
 def complete_etcd(draft: Draft) -> None:
     """Count the members, and take the version from the image, because it decides pre-vote."""
     members = draft.value("initial-cluster")
-    sizes = [_count_members(draft.value("initial-cluster", section=s)) for s in draft.sections]
+    lists = [draft.value("initial-cluster", section=section) for section in draft.sections]
+    require_one_cluster((re.findall(r"=([^,\s]+)", text) for text in lists), "initial-cluster")
+    sizes = list(map(_count_members, lists))
     listed = max(sizes, default=0)  # A member that joined later has a longer list.
     containers = count_servers(draft, members)
-    report_unlisted_servers(draft, containers, listed, "initial-cluster")
+    check_member_list(draft, containers, listed, "initial-cluster")
     founders = [
         size
         for section, size in zip(draft.sections, sizes)
         if size and draft.value("initial-cluster-state", section=section) != "existing"
     ]
-    report_different_lists(draft, founders, "the number of members in initial-cluster")
+    if len(set(founders)) > 1:
+        draft.guess(
+            NODES, "the longest of the members' different lists in initial-cluster is right"
+        )
     state = draft.entry("initial-cluster-state")
     is_joining = state and state.value == "existing"
     if state and is_joining and not founders:
         draft.apply("initial_cluster_state", "existing", state, "initial-cluster-state")
-    if not draft.nodes and listed and (is_joining or listed == 1) and containers <= listed:
-        draft.decide(
-            "no member has joined since this one",
-            "initial-cluster lists only the members that existed when this member started, as in "
-            "kubeadm's etcd.yaml. Use --nodes to give the current number.",
-        )
+    if listed and (is_joining or listed == 1):  # An example is kubeadm's etcd.yaml.
+        draft.guess(NODES, "no member has joined since initial-cluster was written")
     draft.set_nodes(listed if listed > 1 and not is_joining else max(containers, listed))
     version = image_version(draft)
     if draft.is_older_than(3):
-        draft.report(OLD_VERSION, reason="etcd 2 is simulated with the rules of version 3")
+        draft.guess(RELEASE, "etcd 2 follows the rules of version 3")
         draft.assume("The oldest model is that of etcd 3.4.", version="3.4")
     elif len(version) > 1 and version[0] == 3:
         modelled = f"3.{min(max(version[1], 4), 6)}"
         draft.assume(f"The image's tag selects the model of etcd {modelled}.", version=modelled)
-    elif not (draft.is_set("pre_vote") or draft.is_set("version")):
-        draft.notes.append(
-            "The files do not give the version, so etcd 3.6 is assumed, which has pre-vote."
-        )
+    if _has_late_recovery(draft):
+        note = "This release of etcd notices a silent peer only through TCP's keepalive."
+        draft.assume(note, stream_timeout=KEEPALIVE_TIMEOUT)
+
+
+def _has_late_recovery(draft: Draft) -> bool:
+    return has_several_nodes(draft) and lacks_stream_timeout(draft.version)
 
 
 def _read_chart(values: Cursor) -> list[Section]:
@@ -99,6 +117,25 @@ def _read_chart(values: Cursor) -> list[Section]:
     return [section]
 
 
+PREMISES = (
+    nodes_premise("`etcdctl member list`"),
+    reads_premise(
+        "read_consistency",
+        "linearizable or serializable",
+        "whether your clients send serializable reads",
+    ),
+    release_premise("etcd", "{version}", "`etcdctl endpoint status`", "version", "stream_timeout"),
+    Premise(
+        "recovery",
+        "members recover from a partition as with stream_timeout={stream_timeout}, which was too "
+        "slow in one real trial",
+        "`etcdctl endpoint health` after a partition",
+        "give your own value with --set stream_timeout=TIME",
+        ("stream_timeout",),
+        "recovery",
+        _has_late_recovery,
+    ),
+)
 FORMAT = ConfigFormat(
     names="etcd",
     priority=10,
@@ -139,6 +176,7 @@ FORMAT = ConfigFormat(
     prepare=_prepare,
     images=(Image("", r"ETCD_\w+"),),  # etcd reads these variables itself.
     complete=complete_etcd,
+    premises=PREMISES,
     fold_key=str.lower,
     # See the JSON tag of SnapshotCatchUpEntries in embed/config.go.
     file_spellings={

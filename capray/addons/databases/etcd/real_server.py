@@ -9,15 +9,17 @@ the model of that release.
 
 import asyncio
 import json
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, get_args
 
 from capray.addons.real_servers.database import Database, LogEntry, Rejected
-from capray.errors import invalid_value, warn_input
+from capray.errors import duration_us, invalid_value, show_us, warn_input
 from capray.policies.etcd.members import COMMAND_US, TIMED_OUT, UNHEALTHY
 from capray.policies.etcd.raft_reads import TIMED_OUT as READ_TIMED_OUT
+from capray.policies.etcd.releases import KEEPALIVE_TIMEOUT, lacks_stream_timeout
 from capray.policies.etcd.settings import EtcdSettings
 from capray.replica.actions import Action
 from capray.scenario.parse_settings import fields_of
@@ -51,17 +53,28 @@ class Etcd(Database):
     supported_settings = (
         *("version", "read_consistency", "pre_vote", "heartbeat_interval_us"),
         *("election_timeout_us", "initial_election_tick_advance", "snapshot_count"),
+        "stream_timeout_us",  # No flag sets this timeout, so `check_version` compares it.
     )
     _revision = 0  # The member's revision at the last call of `role`, which precedes `read_log`.
     _watch: Any = None  # The open response of the watch, if there is one.
     _log: list[LogEntry]  # The writes that the open watch has delivered.
 
     @classmethod
-    def modelled_release(cls, version: str) -> str:
+    def settings_of_release(cls, version: str) -> dict[str, str]:
         releases = get_args(fields_of(EtcdSettings)["version"].type)
-        return next((release for release in releases if version.startswith(f"{release}.")), "")
+        series = ".".join(version.split(".")[:2])
+        settings = {"version": series} if series in releases else {}
+        if lacks_stream_timeout(tuple(map(int, re.findall(r"\d+", version)[:3]))):
+            settings["stream_timeout"] = KEEPALIVE_TIMEOUT
+        return settings
 
     def check_version(self, version: str, given_settings: Mapping[str, Any]) -> None:
+        usual = show_us(EtcdSettings().stream_timeout_us)
+        installed = self.settings_of_release(version).get("stream_timeout", usual)
+        timeout_us = self.settings.stream_timeout_us
+        if "stream_timeout_us" in given_settings and timeout_us != duration_us(installed):
+            accepts = f"{installed}, which is the timeout of the installed etcd {version}"
+            raise invalid_value("setting stream_timeout", show_us(timeout_us), accepts)
         if version.startswith(f"{self.settings.version}."):
             return
         if "version" in given_settings:

@@ -56,7 +56,7 @@ def parse_descriptions(text: str) -> list[Section]:
             partial = (
                 ["keys without a dynamic value have Kafka's defaults"] if scope != "All" else []
             )
-            sections.append(Section(entries, deciding=partial))
+            sections.append(Section(entries, guesses=partial))
     lists = re.findall(r"\bReplicas: ?([\d,]+)", text)
     if topics and (brokers := {broker for listed in lists for broker in listed.split(",")}):
         sections.append(Section([Entry("described.brokers", str(len(brokers)))]))
@@ -179,7 +179,7 @@ def read_bitnami_chart(values: Cursor) -> list[Section]:
     _read_properties(shared, values, is_old)
     if is_old:
         shared.image = f"chart:{values['image.tag'].text or '3.9'}"
-        shared.deciding = (
+        shared.guesses = (
             ["the chart is older than version 32"] if values.chart_major is None else []
         )
         shared.homes["server.properties"] = values["extraConfig"].place("text")

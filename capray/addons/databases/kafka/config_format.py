@@ -21,8 +21,8 @@ import re
 from collections.abc import Sequence
 from itertools import compress
 
-from capray.addons.configs.cluster import ASSUMED_NODES, OLD_VERSION, Draft
-from capray.addons.configs.contradictions import report_unlisted_servers, report_unplaced_service
+from capray.addons.configs.cluster import ASSUMED_NODES, NODES, Draft
+from capray.addons.configs.contradictions import check_member_list, require_one_cluster
 from capray.addons.configs.effective_keys.jvm_flags import drop_jvm_flags, keys_of_file
 from capray.addons.configs.entries import Entry, Section, last_value
 from capray.addons.configs.file_formats.line_files import parse_properties
@@ -32,10 +32,12 @@ from capray.addons.configs.format import (
     Image,
     ReadPaths,
 )
+from capray.addons.configs.premise import COORDINATION, RELEASE
 from capray.addons.configs.topology import (
     container_entries,
     count_listed,
     drop_entries,
+    has_stated_size,
     image_version,
     keep_largest_cluster,
     keep_weakest,
@@ -44,6 +46,7 @@ from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.kafka import config_deployments as deployments
 from capray.addons.databases.kafka.config_deployments import FACTOR, TOPIC_KEYS
 from capray.addons.databases.kafka.config_harms import HARMS
+from capray.addons.databases.kafka.config_premises import PREMISES, TOPICS
 from capray.addons.databases.kafka.config_zookeeper import (
     CONNECT,
     count_zookeeper_servers,
@@ -53,10 +56,10 @@ from capray.errors import InputError
 from capray.policies.kafka.config_keys import FILES
 
 _MIN_IN_SYNC, _UNCLEAN = "min.insync.replicas", "unclean.leader.election.enable"
+_VOTERS = "controller.quorum.voters"
 _BROKER_KEYS = ("process.roles", "zookeeper.connect", "listeners", "advertised.listeners")
 _DERIVED_IMAGE = re.compile(r"kafka-(?!native|broker|server|kraft|\d)[\w.-]+(?::[^/]*)?$")
 _PRODUCER_SETTINGS = ("acks", "linger", "request_timeout", "retry_backoff", "metadata_max_age")
-_LATEST_IMAGE = re.compile(r"(?:apache|bitnami\w*|confluentinc)/[\w-]+(?::latest)?$")
 # The controllers take these from their own files (ControllerServer.scala).
 _CONTROLLER_SETTINGS = (
     *("broker_session_timeout", "unclean_leader_election_enable"),
@@ -194,8 +197,12 @@ def complete_kafka(draft: Draft) -> None:
     roles = sorted(_roles(draft), key=lambda role: "broker" not in role)
     controllers = [node for node, role in enumerate(roles) if "controller" in role]
     brokers = [node for node, role in enumerate(roles) if "broker" in role]
-    voters = count_listed(draft.value("controller.quorum.voters"))
-    report_unlisted_servers(draft, len(controllers), voters, "controller.quorum.voters")
+    lists = (draft.value(_VOTERS, section=section) for section in draft.sections)
+    require_one_cluster((re.findall(r"@([^,\s]+)", text) for text in lists), _VOTERS)
+    voters = count_listed(draft.value(_VOTERS))
+    check_member_list(draft, len(controllers), voters, _VOTERS, COORDINATION)
+    if has_stated_size(draft):
+        draft.settle(COORDINATION)
     needs_controllers = not controllers and not draft.is_set("controllers")
     hosts = len(brokers) or draft.nodes or ASSUMED_NODES
     keepers = count_zookeeper_servers(draft, hosts) if needs_controllers else 0
@@ -211,28 +218,15 @@ def complete_kafka(draft: Draft) -> None:
     if fits and controllers and brokers and controllers != brokers:
         draft.settings |= {"brokers": brokers, "controllers": controllers}
     elif needs_controllers:
-        if keepers and draft.nodes > 1:
-            report_unplaced_service(draft, "ZooKeeper", keepers, "controllers")
         _place_controllers(draft)
+    if not (fits and controllers) or voters > len(controllers):
+        draft.guess(COORDINATION)
     _read_racks(draft, len(brokers) if fits else 0)
     _apply_version(draft)
-    has_factor = draft.is_set("default_replication_factor")
-    if not has_factor:
-        _assume_acks(draft)  # The summary names the last assumption, and the factor matters more.
-        draft.settings["default_replication_factor"] = 1
-        draft.decide(
-            "topics have Kafka's default of 1 replica",
-            "default.replication.factor is not set, so Kafka's default of 1 applies. If you create "
-            "topics with their own factor, pass the output of `kafka-topics --describe`.",
-            lacking=["default_replication_factor"],
-        )
-    elif (
-        not any(s.role == "topic" for s in draft.sections)
-        and FACTOR.replace(".", "_") not in draft.overridden
-    ):
-        draft.decide("topics use the brokers' defaults")
-    if has_factor:
-        _assume_acks(draft)
+    if not draft.is_set("default_replication_factor"):
+        draft.settings["default_replication_factor"] = 1  # This is Kafka's own default.
+    elif not any(section.role == "topic" for section in draft.sections):
+        draft.guess(TOPICS, "they use the brokers' defaults")
     _check_old_minimum_isr(draft)
     for section in draft.sections:
         acks = draft.value("acks", section=section)
@@ -246,15 +240,6 @@ def complete_kafka(draft: Draft) -> None:
                 f"config: acks={acks} is not accepted with enable.idempotence=true, because Kafka's "
                 "producer refuses to start with both"
             )
-
-
-def _assume_acks(draft: Draft) -> None:
-    if not draft.is_set("acks"):
-        draft.decide(
-            "producers use acks=all",
-            "capray found no producer that sets acks, so the default acks=all applies.",
-            lacking=["acks"],
-        )
 
 
 def _roles(draft: Draft) -> list[str]:
@@ -275,24 +260,19 @@ def _roles(draft: Draft) -> list[str]:
         by_id = {draft.value("node.id", "broker.id", section=file): file for file in draft.sections}
         roles = [roles_of(section) for number, section in by_id.items() if number]
         roles = roles if len(roles) > 1 else []
-    voters = count_listed(
-        draft.value("controller.quorum.voters", "controller.quorum.bootstrap.servers")
-    )
+    voters = count_listed(draft.value(_VOTERS, "controller.quorum.bootstrap.servers"))
     own_role = draft.value("process.roles").lower()
     described = draft.value("described.brokers")
     if not roles and voters and own_role in ("broker", "controller"):
         roles = ["broker"] * 3 + ["controller"] * voters
-        draft.decide(
-            "the cluster has 3 brokers",
-            "The files do not give the number of brokers, so 3 are assumed.",
-        )
+        draft.guess(NODES, "3 of them are brokers")
     elif len(roles) < voters and all("controller" in role for role in roles):
         roles = ["broker,controller"] * voters
     elif roles and voters and not any("controller" in role for role in roles):
         roles += ["controller"] * voters
     elif not roles and described.isdecimal() and 1 < int(described) < 100:
         roles = ["broker"] * int(described)
-        draft.decide("every broker holds a replica of a described topic")
+        draft.guess(NODES, "every broker holds a replica of a described topic")
     return roles
 
 
@@ -352,13 +332,9 @@ def _controller_racks(draft: Draft, of_brokers: list[str], given: list[str]) -> 
     if len(given) == len(nodes) and all(map(_is_rack_name, given)):
         return given
     if nodes and len(named := zookeeper_racks(draft, of_brokers)) == len(nodes):
-        draft.decide("each ZooKeeper server runs at the site in its name")
+        draft.guess(COORDINATION, "each ZooKeeper server runs at the site in its name")
         return named
-    draft.decide(
-        "the controllers are spread evenly over the brokers' racks",
-        "The controllers are assumed to be spread evenly over the brokers' racks. If one of them "
-        "runs at a further site, give the rack of each node with --set broker_rack=RACKS.",
-    )
+    draft.guess(COORDINATION, "they are spread evenly over the brokers' racks (see broker_rack)")
     distinct = list(dict.fromkeys(of_brokers))
     return [distinct[node % len(distinct)] for node in nodes]
 
@@ -368,9 +344,6 @@ def _place_controllers(draft: Draft) -> None:
     if draft.nodes == 2:  # A quorum on the two brokers would not survive the failure of either.
         draft.settings["brokers"] = [0, 1]
         draft.settings["controllers"] = [draft.add_external_node()]
-        draft.decide("the controller quorum runs on other hosts than the two brokers")
-    elif draft.nodes > 2:
-        draft.notes.append("Every broker is assumed to be a KRaft controller too.")
 
 
 def _apply_version(draft: Draft) -> None:
@@ -400,7 +373,7 @@ def _apply_version(draft: Draft) -> None:
 
 
 def _check_old_minimum_isr(draft: Draft) -> None:
-    """Report a min.insync.replicas whose effect differs from the model's before Kafka 3.7.
+    """Keep the release open if min.insync.replicas may have another effect, as before Kafka 3.7.
 
     That version capped the minimum at the replication factor (effectiveMinIsr), and stopped the
     high watermark while the ISR is below the minimum (maybeIncrementLeaderHW in Partition.scala).
@@ -412,20 +385,16 @@ def _check_old_minimum_isr(draft: Draft) -> None:
     except KeyError, ValueError:  # The scenario's validation reports a malformed --set.
         return
     is_old = draft.is_older_than(7 if _is_confluent(draft) else 3, 7)
-    has_version = draft.version or any(_LATEST_IMAGE.search(s.image) for s in draft.sections)
     if str(given.get("acks")) in ("0", "1"):
         if is_old and min(minimum, factor) > 1:
-            reason = (
-                "before Kafka 3.7, consumers get new records even while the ISR is smaller than "
-                "min.insync.replicas, whereas the simulated consumers wait"
-            )
-            draft.report(OLD_VERSION, reason=reason)
-    elif minimum > factor and (is_old or not has_version):
-        reason = (
-            "min.insync.replicas exceeds the replication factor, so Kafka before 3.7 rejects every "
-            "write with acks=all, whereas the simulated Kafka accepts them"
+            clause = "consumers wait while the ISR is below min.insync.replicas, as since Kafka 3.7"
+            draft.guess(RELEASE, clause)
+    elif minimum > factor and (is_old or not draft.version):
+        clause = (
+            "writes with acks=all succeed although min.insync.replicas exceeds the replication "
+            "factor, whereas Kafka before 3.7 rejects them all"
         )
-        draft.report(OLD_VERSION, reason=reason)
+        draft.guess(RELEASE, clause)
 
 
 def kafka_ignores(entry: Entry, section: Section, setting: str) -> str:
@@ -528,6 +497,8 @@ FORMAT = ConfigFormat(
     ),
     derived_keys=_DERIVED_KEYS,
     complete=complete_kafka,
+    premises=PREMISES,
+    sizes=("spec.kafka.replicas", "spec.replicas"),
     fold_key=str,
     read_paths=(  # Apache's and Confluent's images overwrite the file with which they start Kafka.
         # See prepareServerConfigs in KafkaDockerWrapper, which uses the default file only if

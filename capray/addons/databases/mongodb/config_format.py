@@ -10,8 +10,8 @@
 
 import re
 
-from capray.addons.configs.cluster import OLD_VERSION, Draft
-from capray.addons.configs.contradictions import report_different_names, report_unlisted_servers
+from capray.addons.configs.cluster import NODES, Draft
+from capray.addons.configs.contradictions import check_cluster_names, check_member_list
 from capray.addons.configs.effective_keys.servers import list_servers
 from capray.addons.configs.entries import DEFAULT_OF, Entry, Section, as_running, normalize
 from capray.addons.configs.format import (
@@ -20,6 +20,15 @@ from capray.addons.configs.format import (
     Image,
     ReadPaths,
     official_image,
+)
+from capray.addons.configs.premise import (
+    RELEASE,
+    TOPOLOGY,
+    Premise,
+    has_several_nodes,
+    nodes_premise,
+    reads_premise,
+    release_premise,
 )
 from capray.addons.configs.topology import (
     count_listed,
@@ -92,7 +101,7 @@ def prepare_mongodb(draft: Draft) -> None:
         if largest.kind == "code":  # Only rs.reconfig() changes a set that exists.
             largest.entries = as_running(largest.entries)
         if len({str(_members(section)) for section in sets}) > 1:
-            draft.decide("the largest replica set in the files is meant")
+            draft.notes.append("Only the largest replica set in the files is simulated.")
             report_other_clusters(draft, "replica sets")
         _ignore_journals_of_arbiters(draft, _members(largest))
     else:
@@ -118,33 +127,24 @@ def complete_mongodb(draft: Draft) -> None:
     listed = [member for section in draft.sections for member in _members(section)]
     members = listed or [_container_member(draft, server) for server in draft.servers]
     draft.consulted.update(("host", "arbiterOnly", "priority", "_id"))
-    if not listed and len(members) > 1:
-        draft.decide(
-            "each server is a voting member",
-            "capray found no rs.initiate() or rs.conf(), so the members are assumed to have "
-            "the image's default priorities and timeouts.",
-        )
-    elif listed and len(draft.servers) > len(listed) and not draft.nearest:
-        draft.decide("the servers that the replica set's configuration lacks are not members")
-        report_unlisted_servers(draft, len(draft.servers), len(listed), "the replica set")
+    # The members of a chart or an operator follow from a number, which may be a default.
+    if all(server.kind == "container" for server in draft.servers):
+        started = 0 if draft.nearest else len(draft.servers)  # Other shards have other members.
+        check_member_list(draft, started, len(listed), "the replica set's list of members")
     if listed and not draft.nearest:
         _check_set_names(draft, len(listed))
     seeds = count_listed(draft.value("seeds"))
-    if not members and seeds > 1 and not draft.nodes:
-        draft.decide("the connection string lists all members")
+    if not members and seeds > 1:
+        draft.guess(NODES, "the connection string lists all members")
     if draft.set_nodes(len(members) or (seeds if seeds > 1 else 0)) and members:
         _apply_roles(draft, members)
+        if listed:
+            draft.settle(TOPOLOGY)
     _apply_version(draft)
     for server in draft.servers:  # See libmongodb.sh of Bitnami's image.
         is_off = parse_boolean(draft.value("MONGODB_ENABLE_JOURNAL", section=server)) is False
         if is_off and not parse_boolean(_container_member(draft, server)["arbiterOnly"]):
             draft.report("journal.enabled")
-    if not draft.is_set("w") or draft.used.get("w", "").startswith(DEFAULT_OF):
-        draft.decide(
-            "clients use the default write concern",
-            "capray found no connection string that sets w, so the default write concern applies.",
-            lacking=["w"],
-        )
     words = " ".join(f"{s.role} {s.hints}" for s in draft.sections) + draft.value("replSetName")
     is_set = re.search(f"{_REPLICATION}|members", words) or draft.value("replSetName")
     if len(draft.servers) == draft.nodes == 1 and not is_set:
@@ -156,7 +156,7 @@ def _check_set_names(draft: Draft, members: int) -> None:
     if len(draft.servers) <= members:  # Surplus containers are reported as such.
         keys = ("replSet", "replSetName", "replica_set_name")
         servers = list_servers("mongodb", draft)
-        report_different_names(draft, [server.value(*keys) for server in servers], "replSet")
+        check_cluster_names(draft, [server.value(*keys) for server in servers], "replSet")
 
 
 def _container_member(draft: Draft, server: Section) -> dict[str, str]:
@@ -169,23 +169,15 @@ def _container_member(draft: Draft, server: Section) -> dict[str, str]:
 
 def _apply_version(draft: Draft) -> None:
     """Select the model's version, and the default write concern that Bitnami's image sets."""
-    keys = {entry.key for entry in draft.entries}
     words = {normalize(word) for entry in draft.entries for word in (*entry.parents, entry.key)}
     words.add(draft.value("engine", "storageEngine").lower())
     if draft.is_older_than(3, 2) and draft.nodes > 1:
-        reason = "MongoDB before 3.2 has the election protocol version 0, which is not modelled"
-        draft.report(OLD_VERSION, reason=reason)
+        draft.guess(RELEASE, "the members hold elections as they have since version 3.2")
     if draft.version:
         modelled = min(max(draft.version[0], 4), 8)
         draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
     elif old := next((key for key in _BEFORE_5 if normalize(key) in words), ""):
         draft.assume(f"Only versions before 5 have {old}, so MongoDB 4 is simulated.", version=4)
-    elif not draft.is_set("version"):
-        note = "The files do not give the version, so MongoDB 8 is assumed."
-        if draft.is_set("w") or draft.nodes == 1 or "secondaryDelaySecs" in keys:
-            draft.notes.append(note)
-        else:  # The default write concern was w=1 before version 5.
-            draft.decide("the version is 5 or later", note)
     # The image's script calls setDefaultRWConcern whenever it adds a member (mongodb_set_dwc).
     is_added = draft.has_image("bitnami") and draft.value("replica_set_mode")
     is_bitnami = draft.nodes > 1 and (is_added or draft.has_kind("bitnami"))
@@ -216,6 +208,26 @@ def mongodb_ignores(entry: Entry, section: Section, setting: str) -> str:
     return ""
 
 
+PREMISES = (
+    nodes_premise("`rs.conf()`"),
+    Premise(
+        TOPOLOGY,
+        "every member votes, with arbiters={arbiters} and priorities={priorities}",
+        "`rs.conf()`",
+        "pass its output with --config, or use --set arbiters=NODES --set priorities=NUMBERS",
+        ("arbiters", "priorities"),
+        applies=has_several_nodes,
+    ),
+    Premise(
+        "write-concern",
+        "clients write with w={w}",
+        "your connection strings and `getDefaultRWConcern`",
+        "give the value as in --set w=majority",
+        ("w",),
+    ),
+    reads_premise("read_preference", "primary or another mode", "your connection strings"),
+    release_premise("MongoDB", "{version}", "`db.version()`", "version"),
+)
 FORMAT = ConfigFormat(
     names=r"mongo|psmdb",
     priority=50,
@@ -265,6 +277,8 @@ FORMAT = ConfigFormat(
     ignores=mongodb_ignores,
     images=(Image("bitnami", "MONGODB_EXTRA_FLAGS", is_complete=False), Image("")),
     complete=complete_mongodb,
+    premises=PREMISES,
+    sizes=("spec.members", "spec.replsets.size"),
     fold_key=str.lower,
     read_paths=(
         ReadPaths(official_image("mongo")),

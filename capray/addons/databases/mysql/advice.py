@@ -8,7 +8,7 @@ from itertools import takewhile
 from math import ceil
 from typing import TYPE_CHECKING, ClassVar
 
-from capray.addons.configs.advice import Advice, Change, Settings, Version
+from capray.addons.configs.advice import LONGEST_DETECTION_US, Advice, Change, Settings, Version
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.entries import fold_case_and_dashes
 from capray.addons.databases.mysql.config_semisync import SOURCE_SWITCH, has_long_timeout
@@ -135,6 +135,15 @@ class MySqlAdvice(Advice):
             return SYNCED, {"group_replication_member_expel_timeout": "0s"}
         failover = [] if settings.promote_after_us else [{**SEMISYNC, "promote_after": "15s"}]
         return SYNCED, SEMISYNC, _reconnect_sooner(settings), *failover
+
+    def detection_us(self, settings: MySqlSettings) -> int:
+        """Include the time after which a replica gives up reconnecting, if a fault can outlast it."""
+        retries_us = settings.source_retry_count * settings.source_connect_retry_us
+        give_up_us = settings.replica_net_timeout_us + retries_us
+        gives_up = (
+            settings.replication != "group" and retries_us and give_up_us <= LONGEST_DETECTION_US
+        )
+        return max(super().detection_us(settings), give_up_us if gives_up else 0)
 
     def describe_reads(self, settings: MySqlSettings) -> str:
         if settings.routing != "primary":

@@ -21,6 +21,9 @@
   `/etc/my.cnf` replaces the includes, and `--defaults-file` replaces all these files.
 - Oracle's image `mysql/mysql-server` reads `/etc/my.cnf` and `/etc/mysql/my.cnf`. Bitnami's reads
   `my.cnf` and `my_custom.cnf` in `/opt/bitnami/mysql/conf`.
+- Bitnami's image and chart make a replica try to reconnect every 10 s, so with the default of 10
+  attempts it gives up after 100 s. `SOURCE_CONNECT_RETRY` and `SOURCE_RETRY_COUNT` apply wherever a
+  script gives them a literal value.
 - The grace period is 120 s under Oracle's operator and 600 s under Percona's. Their hooks are not
   simulated.
 """
@@ -30,9 +33,9 @@ from collections.abc import Sequence
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.contradictions import (
+    check_sources,
     find_tools,
     report_failover_tools,
-    report_tools_beside_one_server,
 )
 from capray.addons.configs.entries import Entry, Section, last_value
 from capray.addons.configs.format import (
@@ -42,6 +45,7 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
+from capray.addons.configs.premise import RELEASE, TOPOLOGY
 from capray.addons.configs.topology import (
     container_entries,
     count_listed,
@@ -55,6 +59,7 @@ from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.mysql import config_deployments as deployments
 from capray.addons.databases.mysql import config_orchestrator as orchestrator
 from capray.addons.databases.mysql.config_harms import HARMS
+from capray.addons.databases.mysql.config_premises import PREMISES, has_replicas
 from capray.addons.databases.mysql.config_replication import (
     REPLICA_SWITCH,
     check_binary_logs,
@@ -187,8 +192,6 @@ def complete_mysql(draft: Draft) -> None:
     seeds = count_listed(draft.value("group_replication_group_seeds")) if name else 0
     ids = {draft.value("server_id", section=section) for section in draft.sections} - {""}
     count = max(len(draft.servers), seeds) or (len(ids) if len(ids) > 1 else 0)
-    report_tools_beside_one_server(draft, count, _FAILOVER_TOOLS)
-    draft.has_member_list = seeds >= len(draft.servers)
     draft.set_nodes(count)
     if "replication" not in draft.overridden:
         _decide_replication(draft, name)
@@ -199,13 +202,34 @@ def complete_mysql(draft: Draft) -> None:
     is_group = draft.overrides.get("replication", draft.settings.get("replication")) == "group"
     if draft.nodes > 1:
         check_binary_logs(draft, is_group)
+    if not is_group:
+        check_sources(draft, _find_sources(draft), draft.nodes - 1)
+    elif draft.has_kind("operator"):  # The operator starts the group itself.
+        draft.settle(TOPOLOGY)
     _apply_version(draft, is_group)
+    is_bitnami = draft.has_kind("bitnami") or (
+        draft.has_image("bitnami") and draft.value("replication_mode")
+    )
+    if is_bitnami and has_replicas(draft):  # See mysql_configure_replication in libmysql.sh.
+        note = "Bitnami's image makes a replica try to reconnect every 10 s."
+        draft.assume(note, source_connect_retry="10s")
     if draft.value("innodb_flush_method").lower() in ("nosync", "littlesync"):
         draft.report("innodb_flush_method")
     if draft.value("sync_relay_log") == "1":  # This is safer than the default.
         draft.unsafe = [key for key in draft.unsafe if key != "sync_relay_log"]
-    if draft.nodes > 1 and not is_group:
+    if has_replicas(draft):
         _decide_failover(draft)
+
+
+def _find_sources(draft: Draft) -> list[Entry]:
+    """Return the entries that give the address of a replica's source, also as Bitnami's variable."""
+    return [
+        entry
+        for section in draft.sections
+        for entry in section.entries
+        if entry.value and entry.names[1] in ("sourcehost", "masterhost")
+        if last_value(section.entries, "replication_mode") != "master"
+    ]
 
 
 def _decide_replication(draft: Draft, name: Entry | None) -> None:
@@ -227,15 +251,14 @@ def _decide_replication(draft: Draft, name: Entry | None) -> None:
     if switch and is_semisync:
         if draft.settings.get("replication") != "semisync":
             draft.apply("replication", "semisync", switch, "rpl_semi_sync_source_enabled")
-        draft.decide("the servers use semisynchronous replication, and the group is not started")
+        draft.guess(TOPOLOGY, "the group is not started")
     elif signs and (is_idle or not name):
         draft.unset("replication")
-        draft.decide("the servers use asynchronous replication, and the group is not started")
+        draft.guess(TOPOLOGY, "the group is not started")
     elif name:
         draft.apply("replication", "group", name, "group_replication_group_name")
     else:
         draft.settings["replication"] = "group"
-        draft.decide("the servers form a single-primary replication group")
 
 
 def _signs_of_a_source(draft: Draft) -> list[str]:
@@ -257,11 +280,6 @@ def _decide_failover(draft: Draft) -> None:
         if orchestrator.NAME in tools or draft.has_kind("orchestrator"):
             orchestrator.report_recovery_block(draft)
         return
-    draft.decide(
-        "no tool promotes a replica",
-        "MySQL promotes no replica by itself. If you run a failover tool, add "
-        "--set promote_after=15s.",
-    )
     report_failover_tools(draft, tools, "replica")
 
 
@@ -278,16 +296,14 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
     """
     reported = re.match(r"(\d)\.(\d)\.(\d{1,3})", draft.value("version"))
     version = tuple(map(int, reported.groups())) if reported else draft.version
+    if reported:
+        draft.settle(RELEASE)
     if len(version) < 2:  # The tag 8 stands for 8.4.
         version = (5, 7) if version == (5,) else ()
     if not version and draft.value("query_cache_size", "query_cache_type", "query_cache_limit"):
         version = (5, 7)  # Version 8.0 removed the query cache.
     draft.version = version
-    if not version:
-        if is_group:
-            draft.notes.append("The files do not give the version, so MySQL 8.4 is assumed.")
-        return
-    if version >= (8, 4):
+    if not version or version >= (8, 4):
         return
     note = f"The defaults are those of MySQL {version[0]}.{version[1]}."
     if draft.is_older_than(5, 7, 2) and draft.settings.get("replication") == "semisync":
@@ -399,6 +415,8 @@ FORMAT = ConfigFormat(
     proxies={"MySQL Router": "(?:mysql|community).?router"},
     image_keys=("replication_mode",),
     complete=complete_mysql,
+    premises=PREMISES,
+    sizes=("spec.instances", "spec.mysql.size"),
     derived_keys=(*REPLICA_SWITCH, *(f"loose_{name}" for name in REPLICA_SWITCH)),
     fold_key=lambda name: name.replace("-", "_"),  # See getopt_compare_strings in my_getopt.cc.
     read_paths=_READ_PATHS,

@@ -8,6 +8,7 @@ import re
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section
+from capray.addons.configs.premise import FAILOVER
 from capray.errors import InputError
 from capray.replica import SECOND
 
@@ -83,6 +84,8 @@ def _filters(draft: Draft) -> list[str]:
 def apply_orchestrator(draft: Draft) -> None:
     """Simulate the Orchestrator of the given file or of Percona's operator, if it fails over."""
     draft.consulted.update((BACKEND_HOST, _POLL, BLOCK, *_LAG_QUERIES, *_NOT_MODELLED))
+    if _has_file(draft):
+        draft.settle(FAILOVER)
     if draft.has_kind("orchestrator"):
         note = "Orchestrator is assumed to rebuild servers that have errant transactions."
         draft.assume(note, errant_transactions="discard")
@@ -98,7 +101,7 @@ def apply_orchestrator(draft: Draft) -> None:
         draft.nearest = "Orchestrator is simulated as the tool that promote_after describes"
         return
     if _has_file(draft) and {"*", ".*"}.isdisjoint(_filters(draft)):
-        draft.decide(f"Orchestrator's {_FILTERS} match this cluster")
+        draft.guess(FAILOVER, f"Orchestrator's {_FILTERS} match this cluster")
     _apply_delay(draft)
     note = "Orchestrator promotes a replica only if the replicas have lost the source too."
     draft.assume(note, failover_asks_replicas=True)

@@ -8,7 +8,7 @@ first commit then times out, and the source stays asynchronous (commitTrx in sem
 from collections.abc import Sequence
 
 from capray.addons.configs.cluster import Draft
-from capray.addons.configs.contradictions import report_different_names
+from capray.addons.configs.contradictions import check_cluster_names
 from capray.addons.configs.effective_keys.servers import Server, list_servers
 from capray.addons.configs.entries import last_entry
 from capray.addons.configs.values import parse_boolean
@@ -27,7 +27,7 @@ def check_replication(draft: Draft) -> None:
     mode = draft.settings.get("replication")
     if mode == "group":
         names = [server.value(GROUP_NAME).lower() for server in servers]
-        report_different_names(draft, names, GROUP_NAME)
+        check_cluster_names(draft, names, GROUP_NAME)
     elif mode == "semisync":
         _check_replica_switch(draft, servers)
         _check_plugins(draft, servers)

@@ -26,13 +26,14 @@ _STATEMENT = re.compile(
     r"""\\?["']?([^;"'\\\s]*)"""
 )
 _INSTALL_SEMISYNC = re.compile(r"(?i)\bINSTALL\s+PLUGIN\s+\w+\s+SONAME\W{1,9}(semisync_[a-z]+)")
-# A group's recovery channel is configured with the same statement, but without a host.
-_CHANGE_SOURCE = re.compile(
-    r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\b[^;]{0,1000}?\b(?:MASTER|SOURCE)_HOST\b"
+_CHANGE_SOURCE = re.compile(r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\b[^;]{0,1000}")
+_SOURCE_HOST = re.compile(
+    r"""(?i)\b(?:MASTER|SOURCE)_HOST\b(?:\s*=\s*[\\"']{1,4}([\w.-]+)[\\"'])?"""
 )
-_CHANGE_RETRIES = re.compile(
-    r"(?i)\bCHANGE\s+(?:MASTER|REPLICATION\s+SOURCE)\s+TO\s+"
-    r"(?:MASTER|SOURCE)_(CONNECT_RETRY|RETRY_COUNT)\s*=\s*(\d+)\s*;"
+_SOURCE_PORT = re.compile(r"(?i)\b(?:MASTER|SOURCE)_PORT\s*=\s*(\d+)")
+# Scripts often assemble the statement from pieces, so these options count without its first words.
+_RETRIES = re.compile(
+    r"(?i)(?<![\w-])(?:MASTER|SOURCE)_(CONNECT_RETRY|RETRY_COUNT)\s*=\s*(\d+)(?![\w$])"
 )
 
 
@@ -120,9 +121,9 @@ def find_statements(text: str) -> list[Section]:
         # Unlike an option, a statement has any case.
         scopes[scope.upper()].entries.append(Entry(key.lower(), value))
     entries = [Entry("plugin_load_add", name) for name in _INSTALL_SEMISYNC.findall(text)]
-    entries += [Entry(f"SOURCE_{key.upper()}", n) for key, n in _CHANGE_RETRIES.findall(text)]
-    if _CHANGE_SOURCE.search(text):
-        entries.append(Entry("source_host", "given"))
+    lasting = scopes["PERSIST"].entries  # A replica stores the options of its channel in a table.
+    lasting += [Entry(f"master_{key.lower()}", number) for key, number in _RETRIES.findall(text)]
+    lasting += [Entry("source_host", address) for address in _find_sources(text)]
     if re.search(r"\bdba\.create_?[cC]luster\(", text):
         entries.append(Entry("group_replication_group_name", "generated"))
         if re.search(r"multiPrimary\W{1,5}[tT]rue", text):
@@ -130,6 +131,18 @@ def find_statements(text: str) -> list[Section]:
     resets = ["RESET PERSIST"] if re.search(r"(?i)\bRESET\s+PERSIST\b", text) else []
     sections = (*scopes.values(), Section(entries, unsafe=resets))
     return [section for section in sections if section.entries or section.unsafe]
+
+
+def _find_sources(text: str) -> list[str]:
+    """Return each address from which a script makes a server replicate, with `$` for a variable.
+
+    A group's recovery channel is configured with the same statement, but without a host.
+    """
+    addresses = []
+    for statement in _CHANGE_SOURCE.findall(text):
+        port = next(iter(_SOURCE_PORT.findall(statement)), "3306")
+        addresses += [f"{host or '$'}:{port}" for host in _SOURCE_HOST.findall(statement)]
+    return list(dict.fromkeys(addresses))
 
 
 def spell_number(key: ConfigKey, text: str) -> str:

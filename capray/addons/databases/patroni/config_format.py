@@ -16,13 +16,22 @@ from capray.addons.configs.entries import Entry, Section, as_running, normalize
 from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.format import ConfigFormat, Image
+from capray.addons.configs.premise import (
+    COORDINATION,
+    EFFECTIVE_SETTINGS,
+    RELEASE,
+    Premise,
+    has_several_nodes,
+    nodes_premise,
+)
 from capray.addons.configs.topology import drop_entries
 from capray.addons.configs.values import keys_by_name
 from capray.addons.databases.cloudnativepg.config_format import CHART as CLOUDNATIVEPG_CHART
 from capray.addons.databases.patroni import config_operators as operators
 from capray.addons.databases.patroni.config_harms import HARMS
-from capray.addons.databases.patroni.config_store import place_store
+from capray.addons.databases.patroni.config_store import describe_store, place_store
 from capray.addons.databases.postgres.config_format import (
+    READS_PREMISE,
     SERVER_AFFECTS_OUTAGES,
     SERVER_HARMLESS,
     SERVER_KEYS,
@@ -139,11 +148,8 @@ def complete_patroni(draft: Draft) -> None:
     place_store(draft, servers if servers > 1 or is_operated else 0, is_operated)
     has_dynamic = any(draft.is_set(setting) for setting in _CLUSTER_WIDE)
     if not (has_dynamic or is_operated):
-        draft.decide(
-            "the dynamic configuration has the defaults",
-            "The files lack the dynamic configuration. Pass the output of `patronictl show-config`.",
-            lacking=_CLUSTER_WIDE,
-        )
+        draft.guess(EFFECTIVE_SETTINGS, "the dynamic configuration has the defaults")
+    draft.guess(RELEASE)  # An image's tag gives the version of PostgreSQL or of Spilo.
     if draft.has_image("spilo"):
         note = "The Spilo image enables use_pg_rewind, and allows a lag of 32 MB, by default."
         lag = operators.SPILO["maximum_lag_on_failover"]
@@ -188,6 +194,25 @@ def _spell(key: ConfigKey, text: str) -> str | None:
     return text if key.setting.startswith(_CLUSTER_WIDE) else spell_value(key, text)
 
 
+PREMISES = (
+    nodes_premise("`patronictl list`"),
+    Premise(
+        COORDINATION,
+        describe_store,
+        "`etcdctl member list` or your store's equivalent",
+        "list the members' nodes as in --set etcd=0,1,2",
+        ("etcd",),
+        applies=has_several_nodes,
+    ),
+    READS_PREMISE,
+    Premise(
+        RELEASE,
+        "the servers behave like Patroni {version}",
+        "`patronictl version`",
+        "choose the nearer model with --set version=3.0.2 or 4.1.5",
+        ("version",),
+    ),
+)
 FORMAT = ConfigFormat(
     names=r"patroni|spilo|acid\.zalan|crunchydata",
     priority=90,
@@ -228,5 +253,7 @@ FORMAT = ConfigFormat(
     spell=_spell,
     images=(Image("spilo", is_complete=False),),
     complete=complete_patroni,
+    premises=PREMISES,
+    sizes=("spec.numberOfInstances", "spec.instances", "spec.instances.replicas"),
     fold_key=_fold_key,
 )

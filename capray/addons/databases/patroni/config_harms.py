@@ -45,6 +45,18 @@ HARMS = {
         Affects.OUTAGES,
         when=has_standbys,
     ),
+    "primary_race_backoff": Harm(
+        "makes the standbys wait for one more loop_wait before a failover",
+        Affects.OUTAGES,
+        within(high=0),
+        has_standbys,
+    ),
+    "synchronous_cross_site": Harm(
+        "restricts the sites of synchronous standbys, so that no standby may be left to promote",
+        Affects.OUTAGES,
+        lambda value: not re.search(r"(?i)(?:local|remote).only|\$", value),
+        lambda draft: _is_on(draft, "synchronous_mode"),
+    ),
     "before_stop": Harm(
         "runs a script before each stop, during which an isolated primary still accepts writes",
         Affects.LOSSES,

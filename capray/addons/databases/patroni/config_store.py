@@ -6,12 +6,14 @@ The model has only etcd, whose rules stand in for those of any other store.
 import re
 from collections.abc import Sequence
 
-from capray.addons.configs.cluster import Affects, Draft
-from capray.addons.configs.contradictions import COORDINATION, report_unplaced_service
-from capray.addons.configs.entries import Container, Section, last_value, normalize
+from capray.addons.configs.cluster import Draft
+from capray.addons.configs.contradictions import require_one_cluster
+from capray.addons.configs.entries import Container, Entry, Section, last_value, normalize
+from capray.addons.configs.premise import COORDINATION
 from capray.addons.configs.topology import outside_server_pods
 from capray.addons.databases.zookeeper.config_format import count_voters
 from capray.errors import duration_us
+from capray.policies.common.render_config_files import format_value
 from capray.replica import SECOND
 
 ETCD, CONSUL, ZOOKEEPER, RAFT = "etcd", "Consul", "ZooKeeper", "Raft"
@@ -23,7 +25,8 @@ _STORES = {  # The store that each of Patroni's sections selects.
     "exhibitor": ZOOKEEPER,
     "raft": RAFT,
 }
-_LEAST_MEMBERS = 3  # A smaller store loses its quorum with any member.
+_STORE_KEYS = r"(?:etcd3?|zookeeper)(?:hosts?|url)\d*$"
+_RAFT_KEYS = "raft(?:selfaddr|partneraddrs)"
 _MAX_SESSION_S = 40  # 20 ticks of 2 s (getMaxSessionTimeout in ZooKeeperServer)
 _CONSUL_IMAGE = re.compile(r"(?:^|/)consul(?:-server|-enterprise)?(?:[:@]|$)")
 _CONSUL_SERVER = re.compile(
@@ -41,6 +44,7 @@ def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
     words = _section_names(draft)
     if is_operated or "kubernetes" in words or draft.value("DCS_ENABLE_KUBERNETES_API"):
         draft.set_nodes(servers)
+        draft.settle(COORDINATION)
         if not draft.is_set("etcd") and draft.nodes > 1:
             _add_external_member(draft)
             draft.notes.append("The Kubernetes API is simulated by an etcd on one further node.")
@@ -59,15 +63,21 @@ def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
     elif draft.set_nodes(servers + members if servers else 0) and members:
         _use_nodes(draft, servers, range(servers, draft.nodes))
         draft.coordinators = members
+        if len(_find_addresses(draft.entries, _STORE_KEYS)) == members:
+            draft.settle(COORDINATION)
         noun = "member" if store == ETCD else "server"
         draft.composition = f"{servers} servers and {members} {store} {noun}{'s' * (members > 1)}"
     elif not draft.is_set("etcd") and draft.nodes > 1:
-        # The files of a single host say nothing about the other hosts.
-        if members and (servers or members not in (1, draft.nodes)):
-            report_unplaced_service(draft, store, members, "etcd")
-        if members < _LEAST_MEMBERS:
-            _report_few_addresses(draft, store)
         _assume_place(draft, store)
+
+
+def describe_store(draft: Draft) -> str:
+    """Return a clause on the nodes that the consensus store's members have in the simulation."""
+    if draft.external_nodes:
+        return "the consensus store runs on other hosts, and fails with none of the servers"
+    if members := draft.setting("etcd"):
+        return f"the consensus store has a member on each of the nodes {format_value(members)}"
+    return "every node runs a member of the consensus store"
 
 
 def _note_session_limit(draft: Draft) -> None:
@@ -98,7 +108,7 @@ def _find_store(draft: Draft, named: Sequence[str]) -> tuple[str, int]:
     for store in named or (ETCD, CONSUL, ZOOKEEPER):
         if members := _count_members(draft, store):
             if store != ETCD and not named:
-                draft.decide(f"Patroni uses the {store} servers in the files")
+                draft.guess(COORDINATION, f"Patroni uses the {store} servers in the files")
             return store, members
     return next(iter(named), ETCD), 0
 
@@ -147,65 +157,46 @@ def _count_consul_servers(draft: Draft) -> int:
     roles = [(agent, _is_consul_server(agent)) for agent in agents]
     servers = [agent for agent, is_server in roles if is_server]
     if unknown := [agent for agent, is_server in roles if is_server is None]:
-        reason = "the commands of Consul's agents do not show which of them are servers"
-        draft.report(COORDINATION, reason=reason)
+        draft.guess(COORDINATION, "Consul's agents with a configuration file have the usual roles")
     if any(is_server is False for _, is_server in roles):
         draft.notes.append("Consul's client agents are not simulated.")
     expected = [int(n) for agent in servers for n in _EXPECTED.findall(_consul_options(agent))]
     return max([sum(agent.replicas for agent in servers or unknown), *expected])
 
 
-def _count_addresses(draft: Draft, keys: str) -> int:
-    """Count the addresses of the keys that match a pattern. A placeholder makes the count 0."""
+def _find_addresses(entries: Sequence[Entry], keys: str) -> set[str]:
+    """Return the addresses in the keys that match a pattern, or none if one is a placeholder."""
     addresses: set[str] = set()
-    for entry in draft.entries:
+    for entry in entries:
         if re.search(keys, normalize("".join((*entry.parents, entry.key)))):
             addresses.update(re.findall(r"[^\s,'\"\[\]]+", entry.value))
-    return 0 if any("$" in address for address in addresses) else len(addresses)
-
-
-def _report_few_addresses(draft: Draft, store: str) -> None:
-    """Report a list of addresses that suggests a store which survives no failure.
-
-    The list is no proof, because Patroni can discover further members. Consul is exempt, because
-    its only address is that of the local agent.
-    """
-    listed = _count_addresses(draft, r"(?:etcd3?|zookeeper)(?:hosts?|url)\d*$")
-    if 0 < listed < _LEAST_MEMBERS:
-        reason = (
-            f"the files list only {listed} of {store}'s members, and with fewer than "
-            f"{_LEAST_MEMBERS}, the loss of one stops all writes (if they run on the servers, give "
-            "their nodes with --set etcd=NODES)"
-        )
-        draft.report_effect(COORDINATION, reason, Affects.OUTAGES)
+    return set() if any("$" in address for address in addresses) else addresses
 
 
 def _place_raft(draft: Draft, servers: int) -> None:
-    """Run a member of Patroni's own Raft on each server, and on a node for each further address."""
-    members = _count_addresses(draft, "raft(?:selfaddr|partneraddrs)")
+    """Run a member of Patroni's own Raft on each server, and on a node for each further address.
+
+    Raises InputError for separate clusters, because a server joins only its partners (dcs/raft.py).
+    """
+    own = [one for one in draft.sections if _find_addresses(one.entries, "raftselfaddr")]
+    shared = [entry for one in draft.sections if one not in own for entry in one.entries]
+    lists = (_find_addresses([*one.entries, *shared], _RAFT_KEYS) for one in own if not one.unread)
+    require_one_cluster(lists, "their Raft clusters")
+    members = len(_find_addresses(draft.entries, _RAFT_KEYS))
     if draft.set_nodes(max(servers, members) if servers else members) and 0 < servers < members:
         _use_nodes(draft, servers, range(members))
         draft.composition = f"{servers} servers and {members} Raft members"
-    elif not draft.is_set("etcd") and draft.nodes > 1:
-        if members and members != draft.nodes:
-            report_unplaced_service(draft, RAFT, members, "etcd")
-        draft.decide("every Raft member runs a PostgreSQL server")
+    if members == draft.nodes:
+        draft.settle(COORDINATION)
 
 
 def _assume_place(draft: Draft, store: str) -> None:
     """Place a store that has no containers of its own."""
+    draft.guess(COORDINATION)
     agents = _consul_agents(draft.sections) if store == CONSUL else []
     has_only_clients = agents and all(_is_consul_server(agent) is False for agent in agents)
-    if has_only_clients:
+    if has_only_clients or draft.nodes == 2:
         _add_external_member(draft)
-        draft.decide("Consul's servers run on other hosts")
-    elif draft.nodes == 2:
-        _add_external_member(draft)
-        draft.decide("the consensus store runs on other hosts than the two servers")
-    elif store == ETCD:
-        draft.decide("every node runs an etcd member")
-    else:
-        draft.decide("every node runs a member of the consensus store, which behaves like etcd")
 
 
 def _add_external_member(draft: Draft) -> None:

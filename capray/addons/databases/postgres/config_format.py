@@ -21,14 +21,22 @@
 import re
 from collections.abc import Sequence
 
-from capray.addons.configs.cluster import LATER_FAILOVER, Draft
+from capray.addons.configs.cluster import LATER_FAILOVER, NODES, Draft
 from capray.addons.configs.contradictions import (
+    check_member_list,
+    check_sources,
     find_tools,
     report_failover_tools,
-    report_tools_beside_one_server,
-    report_unlisted_servers,
 )
-from capray.addons.configs.entries import Entry, Section, defaults, fold_case_and_dashes, last_value
+from capray.addons.configs.entries import (
+    Entry,
+    Section,
+    defaults,
+    fold_case_and_dashes,
+    last_entry,
+    last_value,
+    printable,
+)
 from capray.addons.configs.file_formats.bitnami import chart_section
 from capray.addons.configs.file_formats.stop_keys import CHART_HOOK
 from capray.addons.configs.file_formats.yaml_cursor import Cursor
@@ -38,6 +46,14 @@ from capray.addons.configs.format import (
     Image,
     ReadPaths,
     official_image,
+)
+from capray.addons.configs.premise import (
+    FAILOVER,
+    TOPOLOGY,
+    Premise,
+    has_several_nodes,
+    nodes_premise,
+    reads_premise,
 )
 from capray.addons.configs.topology import (
     container_entries,
@@ -95,6 +111,7 @@ _BITNAMI_VARIABLES = (
 )
 _PLAIN_VARIABLES = "POSTGRESQL_(?:EXTRA_FLAGS|DEFAULT_TRANSACTION_ISOLATION)"
 _REPMGR_VARIABLES = "REPMGR_(?:FAILOVER|RECONNECT_(?:ATTEMPTS|INTERVAL)|USE_REPLICATION_SLOTS|MONITOR_INTERVAL_SECS)"
+_HOST = re.compile(r"""(?:\bhost[= ]|(?<!\S)-h ?)['"]*([\w.,$-]+)""")
 _MOUNTED_CONF = "/bitnami/postgresql/conf"
 _REPLICATION = r"replica|repmgr|slave|standby|secondary|basebackup|primary_conninfo|wal_senders"
 # Bitnami's postgresql.conf includes conf.d near its end, and the charts mount their blocks there.
@@ -144,8 +161,25 @@ def _primary_hosts(draft: Draft, server: Section) -> list[str]:
     """Return the hosts from which a container replicates or takes its base backup."""
     own = container_entries(draft, server)
     text = f"{server.container.command} {last_value(own, 'primary_conninfo')}"
-    hosts = re.findall(r"(?:\bhost[= ]|(?<!\S)-h ?)([\w.-]+)", text)
+    hosts = _HOST.findall(text)
     return list(filter(None, [*hosts, last_value(own, "master_host", "primary_host")]))
+
+
+def _find_sources(draft: Draft) -> list[Entry]:
+    """Return an entry with the upstream server's address for each section that names one."""
+    sources = []
+    for section in draft.sections:
+        conninfo = last_entry(section.entries, "primary_conninfo")
+        variable = last_entry(section.entries, "master_host", "primary_host")
+        backup = re.search(r"pg_basebackup[^;&|\n]*", section.container.command)
+        if conninfo and (host := _HOST.search(conninfo.value)):
+            port = re.search(r"\bport ?= ?(\d+)", conninfo.value)
+            sources.append(conninfo._replace(value=f"{host[1]}:{port[1] if port else 5432}"))
+        elif variable and last_value(section.entries, "replication_mode") != "master":
+            sources.append(variable._replace(value=f"{variable.value}:5432"))
+        elif backup and section.path and (host := _HOST.search(backup[0])):
+            sources.append(Entry("host", f"{host[1]}:5432", file=printable(section.path.name)))
+    return sources
 
 
 def _keep_empty_standby_names(draft: Draft) -> None:
@@ -202,9 +236,8 @@ def complete_postgres(draft: Draft) -> None:
         draft.unreadable.append("synchronous_standby_names")
         needed = 0
     count = _count_servers(draft)
-    report_tools_beside_one_server(draft, count, _FAILOVER_TOOLS)
-    if not count and not draft.nodes and needed > 3:
-        draft.decide("synchronous_standby_names lists all standbys")
+    if not count and needed > 3:
+        draft.guess(NODES, "synchronous_standby_names lists all standbys")
     draft.set_nodes(count or (needed if needed > 3 else 0))
     if draft.nodes == 1:
         draft.unset("promotion")
@@ -216,6 +249,9 @@ def complete_postgres(draft: Draft) -> None:
             "Bitnami's repmgr image fails over automatically, by default after 3 attempts of 5 s."
         )
         draft.assume(note, promotion="automatic", reconnect_attempts=3, reconnect_interval="5s")
+    # Two servers form no chain, even if each names the other in preparation for a failover.
+    sources = _find_sources(draft)
+    check_sources(draft, sources[:1] if draft.nodes == 2 else sources, draft.nodes - 1)
     _apply_synchronous_replicas(draft)
     _apply_connect_timeout(draft)
     check_replication(draft)
@@ -224,12 +260,6 @@ def complete_postgres(draft: Draft) -> None:
     if draft.settings.get("promotion") == "automatic":
         draft.notes.append("An old primary is assumed to be rewound when it meets the new primary.")
     elif "promotion" not in draft.overridden:
-        draft.decide(
-            "no tool promotes a standby",
-            "capray found no automatic failover in the files, so no standby is promoted. If you "
-            "run repmgr or Patroni, pass its configuration too.",
-            lacking=["promotion"],
-        )
         report_failover_tools(draft, _find_failover_tools(draft), "standby")
 
 
@@ -264,7 +294,7 @@ def _count_servers(draft: Draft) -> int:
     """Count the containers, or repmgr's partners if some of them run on other hosts."""
     started = len(draft.servers)
     partners = count_listed(draft.value("partner_nodes"))
-    report_unlisted_servers(draft, started, partners, "REPMGR_PARTNER_NODES")
+    check_member_list(draft, started, partners, "REPMGR_PARTNER_NODES")
     if started and "witness" in draft.unsafe:  # The partners may include the witness.
         return started
     return max(started, partners)
@@ -363,6 +393,34 @@ def _read_ha_chart(values: Cursor) -> list[Section]:
     return [section]
 
 
+def _describe_failover(draft: Draft) -> str:
+    is_automatic = draft.setting("promotion") == "automatic"
+    return f"{'repmgr' if is_automatic else 'no tool'} promotes a standby"
+
+
+READS_PREMISE = reads_premise(
+    "standby_reads", "false or true", "`pg_stat_activity` on the standbys"
+)
+PREMISES = (
+    nodes_premise("`pg_stat_replication` on each server"),
+    Premise(
+        TOPOLOGY,
+        "every standby streams directly from the primary",
+        "`pg_stat_replication` on the primary",
+        "list its standbys as in --set standbys={standbys}",
+        ("standbys",),
+        applies=has_several_nodes,
+    ),
+    Premise(
+        FAILOVER,
+        _describe_failover,
+        "`repmgr service status` or your own failover tool",
+        "pass the file of repmgr or Patroni, or use --set promotion=manual or automatic",
+        ("promotion",),
+        applies=has_several_nodes,
+    ),
+    READS_PREMISE,
+)
 FORMAT = ConfigFormat(
     names=r"postgres|repmgr|postgis|timescale|pgvector",
     priority=30,
@@ -372,7 +430,6 @@ FORMAT = ConfigFormat(
     servers=r"pg_ctl|pg_basebackup(?=.{0,300}\s-R)|postgres(?= +-D| +-c +\w+=)",
     clients=r"psql|pg_dump",
     tools=r"pgpool|bouncer|postgrest|pgbackrest",
-    launchers="postgres",
     parse_schema=lambda text: [],
     other_files=r"pg_(?:hba|ident)",
     not_modelled={
@@ -454,6 +511,7 @@ FORMAT = ConfigFormat(
     ),
     image_keys=("num_synchronous_replicas", "replication_mode"),
     complete=complete_postgres,
+    premises=PREMISES,
     fold_key=fold_case_and_dashes,
     read_paths=(
         ReadPaths(  # initdb copies the sample file into the data directory.

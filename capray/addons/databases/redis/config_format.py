@@ -22,15 +22,14 @@
 import re
 from collections.abc import Sequence
 
-from capray.addons.configs.cluster import OLD_VERSION, Draft
+from capray.addons.configs.cluster import NODES, Draft
 from capray.addons.configs.contradictions import (
+    check_sources,
     find_tools,
     report_failover_tools,
-    report_tools_beside_one_server,
-    report_unlisted_servers,
 )
 from capray.addons.configs.effective_keys.servers import Server, list_servers
-from capray.addons.configs.entries import Entry, Section, last_value
+from capray.addons.configs.entries import Entry, Section, last_entry, last_value
 from capray.addons.configs.format import (
     Chart,
     ConfigFormat,
@@ -38,8 +37,19 @@ from capray.addons.configs.format import (
     ReadPaths,
     official_image,
 )
+from capray.addons.configs.premise import (
+    FAILOVER,
+    READS,
+    RELEASE,
+    TOPOLOGY,
+    Premise,
+    has_several_nodes,
+    nodes_premise,
+    release_premise,
+)
 from capray.addons.configs.topology import (
     drop_entries,
+    has_stated_size,
     mounted_files,
     report_other_clusters,
     separate_unlinked_servers,
@@ -97,7 +107,9 @@ def prepare_redis(draft: Draft) -> None:
     named = [entry.parents[1:] for entry in draft.entries if entry.key == "monitor"]
     primaries = [name for name in dict.fromkeys(named) if name and name != ("NAME",)]
     if len(primaries) > 1:
-        draft.decide(f"the first of the {len(primaries)} primaries that Sentinel monitors is meant")
+        draft.notes.append(
+            f"Sentinel monitors {len(primaries)} primaries, and only the first is simulated."
+        )
         drop_entries(draft.sections, lambda entry: entry.parents[1:] in primaries[1:])
         report_other_clusters(draft, "primaries")
     _find_sentinel_files(draft)
@@ -138,7 +150,6 @@ def _lacks_snapshots(draft: Draft, server: Section) -> bool:
 def complete_redis(draft: Draft) -> None:
     """Put one Sentinel on each node, and give surplus Sentinels nodes of their own."""
     servers, sentinels = _count(draft)
-    report_tools_beside_one_server(draft, servers, _FAILOVER_TOOLS)
     if draft.set_nodes(max(servers, sentinels) if servers else 0) and sentinels > servers:
         draft.settings["sentinel_only"] = list(range(servers, sentinels))
     if draft.value("appendfsync").lower() == "no" and parse_boolean(draft.value("appendonly")):
@@ -160,14 +171,22 @@ def complete_redis(draft: Draft) -> None:
     if draft.has_image("valkey"):  # See src/config.c of Valkey 8.
         draft.assume("Valkey's backlog has 10 MB by default.", repl_backlog_size=10 * 2**20)
     if draft.nodes > 1:
+        check_sources(draft, _find_sources(draft), (servers or draft.nodes) - 1)
         _check_passwords(draft)
         _decide_failover(draft, servers, sentinels)
         if sentinels and draft.is_older_than(6, 2, 2):  # See the pull request redis/redis#8785.
-            reason = (
-                "before Redis 6.2.2, Sentinel promotes no replica that restarted without its "
-                "primary, whereas the simulated Sentinel does"
+            clause = (
+                "Sentinel promotes a replica that restarted without its primary, as since 6.2.2"
             )
-            draft.report_for_several_faults(OLD_VERSION, reason)
+            draft.guess(RELEASE, clause)
+
+
+def _find_sources(draft: Draft) -> list[Entry]:
+    """Return the entry with the primary's address of each section that configures a replica."""
+    keys = ("replicaof", "slaveof", "master_host", "primary_host")
+    own = (one for one in draft.sections if _is_replica(one.entries))
+    entries = filter(None, (last_entry(section.entries, *keys) for section in own))
+    return [entry for entry in entries if entry.value.lower() != "no one"]
 
 
 def _check_passwords(draft: Draft) -> None:
@@ -216,9 +235,8 @@ def _count(draft: Draft) -> tuple[int, int]:
         and draft.value("replicaof", "slaveof", section=section)
     )
     if 0 < replicas < servers - 1:
-        report_unlisted_servers(draft, servers, replicas + 1, "the group that replicaof links")
         servers = replicas + 1
-        draft.notes.append("Only one primary and the servers with --replicaof are simulated.")
+        draft.guess(NODES, "only one primary and the servers with --replicaof belong to it")
 
     def known(reported: str, *keys: str) -> int:
         """Count the peers that a Sentinel has written into its file or has reported."""
@@ -227,14 +245,20 @@ def _count(draft: Draft) -> tuple[int, int]:
         peers = int(number) if re.fullmatch("[0-9]{1,2}", number) else max(lines, default=0)
         return peers + 1 if peers else 0
 
-    sentinels = sentinels or known("num-other-sentinels", "known-sentinel")
-    servers = servers or known("num-slaves", "known-replica", "known-slave")
+    known_sentinels = known("num-other-sentinels", "known-sentinel")
+    known_servers = known("num-slaves", "known-replica", "known-slave")
+    sentinels, servers = sentinels or known_sentinels, servers or known_servers
+    if servers == known_servers > 0:  # A Sentinel knows only the primary's direct replicas.
+        draft.settle(NODES)
+        draft.settle(TOPOLOGY)
+    if sentinels and (sentinels == known_sentinels or has_stated_size(draft)):
+        draft.settle(FAILOVER)
     files = [section for section in draft.sections if section.kind == "file"]
     replica_files = sum(_is_replica(file.entries) for file in files)
     servers = servers or (replica_files + 1 if replica_files > 1 else 0)
     if sentinels and not servers and not draft.nodes:
         servers = sentinels
-        draft.decide(f"each of the {sentinels} Sentinels runs beside a server")
+        draft.guess(NODES, f"each of the {sentinels} Sentinels runs beside a server")
     return servers, sentinels
 
 
@@ -243,8 +267,6 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
     is_monitored = sentinels or has_keys or draft.is_set("quorum") or draft.is_set("down_after")
     if draft.servers and not is_monitored:
         draft.settings["down_after"] = NO_FAILOVER
-        note = "capray found no Sentinel in the files, so no replica is promoted."
-        draft.decide("nothing promotes a replica", note, lacking=["quorum", "down_after"])
         report_failover_tools(draft, find_tools(draft, _FAILOVER_TOOLS), "replica")
         draft.fixed += ["down_after", "quorum", "failover_timeout"]
         if draft.has_kind("opstree"):
@@ -254,7 +276,7 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
             draft.unset(setting)
         draft.settings["down_after"] = NO_FAILOVER
         draft.fixed += ["down_after", "failover_timeout"]
-        draft.decide("the quorum exceeds the number of Sentinels, so no replica is promoted")
+        draft.notes.append("The quorum exceeds the number of Sentinels, so no replica is promoted.")
         draft.ignore_replicas()
     else:
         if 0 < sentinels < servers:
@@ -263,10 +285,6 @@ def _decide_failover(draft: Draft, servers: int, sentinels: int) -> None:
                 "simulated with a Sentinel beside each server"
             )
             draft.report(_FEWER_SENTINELS, is_unsafe=False)
-        elif not sentinels:
-            draft.decide("every node runs a Sentinel")
-        else:
-            draft.notes.append("Every node is assumed to run one Sentinel.")
         if not draft.is_set("down_after") and "down_after" not in draft.unread_settings:
             note = "down-after-milliseconds is not set, so the default of 30 s applies."
             draft.notes.append(note)
@@ -308,6 +326,39 @@ def _bitnami_read_paths(product: str) -> tuple[ReadPaths, ReadPaths]:
 
 
 _OPSTREE = "redis.redis.opstreelabs.in"
+
+
+def _describe_failover(draft: Draft) -> str:
+    is_off = draft.setting("down_after") == NO_FAILOVER
+    return "nothing promotes a replica" if is_off else "every node runs a Sentinel"
+
+
+PREMISES = (
+    nodes_premise("`INFO replication` on the primary"),
+    Premise(
+        TOPOLOGY,
+        "every replica replicates directly from the primary",
+        "`INFO replication` on each replica",
+        "pass the output of `SENTINEL MASTER` or each replica's file with --config",
+        applies=has_several_nodes,
+    ),
+    Premise(
+        FAILOVER,
+        _describe_failover,
+        "`SENTINEL MASTER`",
+        "pass its output with --config",
+        applies=has_several_nodes,
+    ),
+    Premise(
+        READS,
+        "clients read only from the primary",
+        "`CLIENT LIST` on the replicas",
+        "give any other clients a client group with the setting reads",
+        affects="reads",
+        applies=has_several_nodes,
+    ),
+    release_premise("Redis", "7.0", "`INFO server`"),
+)
 FORMAT = ConfigFormat(
     names=r"redis|valkey|sentinel",
     priority=60,
@@ -398,6 +449,8 @@ FORMAT = ConfigFormat(
     ),
     image_keys=("replication_mode",),
     complete=complete_redis,
+    premises=PREMISES,
+    sizes=("spec.redis.replicas", "spec.clusterSize"),
     fold_key=str.lower,
     read_paths=(
         ReadPaths(f"{official_image('redis')}|valkey/valkey"),

@@ -16,6 +16,7 @@ zookeeper 13.8 (values.yaml).
 - capray interprets no shell. A flag therefore leaves the answer unconfirmed if the launcher is
   unknown or does not read the variable, if a later line replaces the variable, if two variables
   disagree, or if the script has more than plain assignments and the launcher.
+- The flags of the launcher `start-zookeeper`, such as `--tick_time`, apply.
 - Pravega's operator has a grace period of 30 s, and a hook that is not simulated.
 """
 
@@ -23,12 +24,8 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray.addons.configs.cluster import Draft
-from capray.addons.configs.contradictions import (
-    COORDINATION,
-    report_different_lists,
-    report_unlisted_servers,
-)
+from capray.addons.configs.cluster import NODES, Draft
+from capray.addons.configs.contradictions import check_member_list, require_one_cluster
 from capray.addons.configs.effective_keys.jvm_flags import (
     drop_jvm_flags,
     flag_text,
@@ -55,6 +52,16 @@ from capray.addons.configs.format import (
     Image,
     ReadPaths,
     official_image,
+)
+from capray.addons.configs.premise import (
+    COORDINATION,
+    READS,
+    TOPOLOGY,
+    Premise,
+    has_several_nodes,
+    nodes_premise,
+    reads_premise,
+    release_premise,
 )
 from capray.addons.configs.topology import count_servers
 from capray.addons.configs.values import parse_boolean
@@ -128,29 +135,33 @@ def _prepare(draft: Draft) -> None:
     drop_jvm_flags(draft, find_overwritten_properties(draft), "zoo.cfg")
 
 
-def _count_members(entries: Sequence[Entry]) -> tuple[int, int]:
-    """Return the number of servers that the entries list, and how many of them are observers."""
+def _list_members(entries: Sequence[Entry]) -> list[str]:
+    """Return the address, the ports and the role of each server that the entries list."""
     lines = {entry.key: entry.value for entry in entries if _SERVER_KEY.fullmatch(entry.key)}
     items = lines.values() or _SEPARATOR.split(last_value(entries, "servers"))
-    listed = [server for server in items if ":" in server]
+    return [server.rpartition("=")[2] for server in items if ":" in server]
+
+
+def _count_members(entries: Sequence[Entry]) -> tuple[int, int]:
+    """Return the number of servers that the entries list, and how many of them are observers."""
+    listed = _list_members(entries)
     return len(listed), sum(bool(_OBSERVER.search(server)) for server in listed)
 
 
 def count_voters(draft: Draft, sections: Sequence[Section]) -> int:
     """Return the number of voters in the ensemble that coordinates the database of `draft`.
 
-    `sections` are those of the ensemble's containers. Containers that do not form one ensemble are
-    reported in `draft`.
+    `sections` are those of the ensemble's containers. Only a list of the ensemble's members
+    settles the premise on coordination.
     """
     started = sum(section.nodes for section in sections)
     files = [section for section in (*draft.sections, *draft.others) if section.kind == "file"]
     own = [*sections, *(file for file in files if file.product == "zookeeper")]
     lists = (_count_members([*map(FORMAT.mark_prefix, section.entries)]) for section in own)
     listed, observers = max(lists)
-    is_seen = not any(s.unread or s.deciding or s.kind != "container" for s in sections)
-    if started > (listed or 1) and (listed or is_seen):
-        reason = f"the files do not join their {started} ZooKeeper servers in one ensemble"
-        draft.report(COORDINATION, reason=reason)
+    check_member_list(draft, started, listed, "ZooKeeper's list of servers", COORDINATION)
+    if not listed:
+        draft.guess(COORDINATION, "the ZooKeeper servers in the files form one ensemble")
     return listed - observers if listed > observers else started
 
 
@@ -176,7 +187,7 @@ def _complete_read_only_mode(draft: Draft) -> None:
         return
     elif has_local_sessions:
         draft.apply("read_only_mode", True, entry, READ_ONLY)
-        draft.decide("the clients accept a read-only server and create no ephemeral znodes")
+        draft.guess(READS, "the clients accept a read-only server and create no ephemeral znodes")
     else:
         draft.notes.append(
             f"The read-only mode serves nobody without {_LOCAL_SESSIONS}=true, because it refuses "
@@ -193,9 +204,14 @@ def complete_zookeeper(draft: Draft) -> None:
     draft.consulted.update(e.key for e in draft.entries if _SERVER_KEY.fullmatch(e.key))
     listed, observers = _count_members(draft.entries)
     started = count_servers(draft, draft.value("servers"))
-    report_unlisted_servers(draft, started, listed, "the list of servers")
+    require_one_cluster(
+        (_list_members(one.entries) for one in draft.sections), "their server lists"
+    )
+    check_member_list(draft, started, listed, "the list of servers")
     lists = {_count_members(section.entries) for section in draft.sections} - {(0, 0)}
-    report_different_lists(draft, lists, "the numbers of voters and observers")
+    if len(lists) > 1:
+        for premise in (NODES, TOPOLOGY):
+            draft.guess(premise, "the servers' different lists of members can be combined")
     for entry in draft.entries:
         # Confluent's image writes these keys from ZOOKEEPER_GROUPS and ZOOKEEPER_WEIGHTS.
         key = entry.key[entry.prefix :].lower()
@@ -209,6 +225,8 @@ def complete_zookeeper(draft: Draft) -> None:
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
     _complete_read_only_mode(draft)
     has_listed_size = draft.set_nodes(listed or started)
+    if has_listed_size and listed:
+        draft.settle(TOPOLOGY)
     voters = listed - observers
     if observers and voters and has_listed_size:
         note = f"The observers are simulated as the last {observers} of the {listed} nodes."
@@ -276,13 +294,27 @@ def _read_chart(values: Cursor) -> list[Section]:
     return [section]
 
 
+PREMISES = (
+    nodes_premise("`zkCli.sh config`"),
+    Premise(
+        TOPOLOGY,
+        lambda draft: f"{draft.setting('voters') or 'all'} of the nodes vote",
+        "`zkCli.sh config` for observers",
+        "give the number with --set voters=N",
+        ("voters",),
+        applies=has_several_nodes,
+    ),
+    reads_premise("read_mode", "local or sync", "whether your clients call sync() before a read"),
+    release_premise("ZooKeeper", "3.8", "`zkServer.sh version`"),
+)
 FORMAT = ConfigFormat(
     names=r"zookeeper|^zoo[\w.-]*\.cfg",
     priority=20,
     server_keys=r"^ticktime$|^zoo_(?:my_id|server_id|servers)$|^zookeeper_server_id$",
     prefixes=r"(?:zookeeper|zoo)(?:_cfg)?",
     publishers="confluentinc|wurstmeister",
-    launchers=r"zkServer\.sh|java",
+    # See the script start-zookeeper of kow3ns/kubernetes-zookeeper, which Kubernetes's tutorial uses.
+    launcher_flags="tick_time|(?:init|sync)_limit|m(?:in|ax)_session_timeout",
     tools="navigator",
     not_modelled={
         **HARMS,
@@ -341,6 +373,8 @@ FORMAT = ConfigFormat(
     ),
     derived_keys=(READ_ONLY, _LOCAL_SESSIONS),
     complete=complete_zookeeper,
+    premises=PREMISES,
+    sizes=("spec.replicas",),
     fold_key=str,
     read_paths=(
         ReadPaths(_OFFICIAL_IMAGE, r"/conf/zoo\.cfg"),  # See docker-entrypoint.sh.

@@ -6,10 +6,16 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
+from capray.addons.configs.advice import advice_of
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.cluster_from_files import read_cluster, require_readable
-from capray.addons.configs.source import replace_fields
+from capray.addons.configs.premise import READS
+from capray.addons.configs.source import replace_fields, source_of
+from capray.addons.configs.table_of_faults.open_premises import describe_assumed_premises
 from capray.addons.configs.table_of_faults.requirements import (
+    describe_accepted_keys,
     describe_unknown_keys,
     describe_unsafe_keys,
     unmodelled_keys,
@@ -42,14 +48,30 @@ def read_config_under(
     settings = raw["settings"] if isinstance(raw.get("settings"), dict) else {}
     config = read_cluster(files, raw.get("policy"), raw.get("nodes"), set_options, settings)
     total = nodes_in_zones(raw.get("zones"))
-    if (
-        total
-        and f"the cluster has {config.nodes - len(config.external_nodes)} nodes" in config.deciding
-    ):
+    if total and (source := source_of(config)) and source.has_default_size:
         # The files give no number of nodes, so the sizes of the zones replace the assumed number.
         config = read_cluster(files, raw.get("policy"), total, set_options, settings)
     require_readable(config)
+    config = _with_reads_of_clients(config, raw.get("clients"))
     return _with_caveats_of_zones(config) if raw.get("zones") else config
+
+
+def _with_reads_of_clients(config: ClusterConfig, groups: object) -> ClusterConfig:
+    """Settle the premise on reads if each of a scenario's client groups says where it reads."""
+    routing = set(advice_of(config.policy).read_routing)
+
+    def has_routing(group: object) -> bool:
+        settings = group.get("settings") if isinstance(group, dict) else None
+        return isinstance(settings, dict) and not routing.isdisjoint(settings)
+
+    if not (isinstance(groups, list) and groups and all(map(has_routing, groups))):
+        return config
+    value = "clients read as the settings of their client groups say"
+    premises = [
+        replace(it, status="option", value=value) if it.name == READS else it
+        for it in config.premises
+    ]
+    return replace_fields(config, premises=premises)
 
 
 def _with_caveats_of_zones(config: ClusterConfig) -> ClusterConfig:
@@ -92,7 +114,7 @@ def with_enough_keys(raw: dict[str, Any], seed: int) -> dict[str, Any]:
 
 
 def note_config(config: ClusterConfig) -> None:
-    """Print notes on the used keys, the keys that are not modelled, and the assumptions."""
+    """Print notes on the used keys, the keys that are not modelled, and the premises."""
     used = [f"{name}={format_value(value)}" for name, value in config.settings.items()]
     cluster = f"{config.policy} with nodes={config.nodes}"
     warn_input(f"the configuration is read as {', '.join([cluster, *used])}")
@@ -105,7 +127,10 @@ def note_config(config: ClusterConfig) -> None:
         warn_input(f"these keys matter but are not modelled: {', '.join(keys)}")
     if config.unsafe:
         warn_input(f"the result is unconfirmed, because {describe_unsafe_keys(config)}")
-    for note in filter(None, [*config.notes, describe_unknown_keys(config)]):
+    if accepted := describe_accepted_keys(config):
+        warn_input(f"it is assumed that {accepted}")
+    notes = [*config.notes, describe_unknown_keys(config), describe_assumed_premises(config)]
+    for note in filter(None, notes):
         warn_input(note)
 
 

@@ -24,6 +24,7 @@ from capray.commands.run import (
     describe_tested_value,
 )
 from capray.commands.support.trials.narrate_story import narrate_story
+from capray.commands.support.trials.verdict import conclude_check
 from capray.commands.terminal.run_output.seeds_summary import (
     SeededTrial,
     format_seeds_summary,
@@ -57,7 +58,10 @@ def run_seeds(request: RunRequest, count: int, scenario_for: Callable[[int], Sce
     custom = list(dict.fromkeys(name for trial in trials for name in trial.custom_metrics))
     constraints = [parse_constraint(it.text, custom) for it in request.constraints]
     metrics = summarize_metrics(trials, constraints, custom)
-    problems = list(_find_problems(request, trials, constraints))
+    unviolated = [it for it in constraints if not _violating_trials(request, trials, it)]
+    problems = list(
+        _find_problems(request, trials, sorted(constraints, key=lambda it: it in unviolated))
+    )
     if request.as_json:
         answer = {
             "policy": request.scenario.policy,
@@ -77,8 +81,7 @@ def run_seeds(request: RunRequest, count: int, scenario_for: Callable[[int], Sce
         print_wrapped("\n".join(format_seeds_summary(request.scenario, trials, metrics)))
         if doubt := describe_unconfirmed_results(request.config):
             print_wrapped(f"\n{doubt}")
-    if problems:
-        raise TrialsFailed("; ".join(problems))
+    conclude_check(problems, request.config, unviolated, request.as_json)
 
 
 def _check_options(request: RunRequest, count: int) -> None:
@@ -156,6 +159,15 @@ def _measure_trial(
     )
 
 
+def _violating_trials(
+    request: RunRequest, trials: Sequence[SeededTrial], constraint: Constraint
+) -> list[SeededTrial]:
+    """Return the trials that prove a violation of a condition."""
+    if may_overstate(request.config, constraint.measure):
+        return []
+    return [trial for trial in trials if constraint.is_violated_by(trial.measurement)]
+
+
 def _find_problems(
     request: RunRequest, trials: Sequence[SeededTrial], constraints: Sequence[Constraint]
 ) -> Iterator[str]:
@@ -166,8 +178,7 @@ def _find_problems(
 
     is_story = request.story is not None
     for constraint in constraints:
-        violating = [it for it in trials if constraint.is_violated_by(it.measurement)]
-        if violating and not may_overstate(request.config, constraint.measure):
+        if violating := _violating_trials(request, trials, constraint):
             value = describe_tested_value(constraint, violating[0].measurement)
             example = f"With seed {violating[0].seed}, {value}"
             yield f"{constraint.text} is violated in {count(violating)}. {example}"

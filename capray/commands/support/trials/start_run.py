@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.addons.choose.constraints import parse_constraint
+from capray.addons.configs.source import replace_fields
 from capray.addons.configs.table_of_faults.requirements import (
     accept_unmodelled_keys,
     with_risks_of_schedule,
@@ -37,6 +38,7 @@ class TrialSource(NamedTuple):
     fields: dict[str, Any]
     after: str | None
     toml: str | None = None
+    open_premises: frozenset[str] = frozenset()  # These stay open, whatever `settings` has.
 
     def trial(self, seed: int | None) -> NamedTrial:
         """Build the trial with a seed, or with its file's seed. Raises InputError."""
@@ -49,15 +51,26 @@ class TrialSource(NamedTuple):
             toml=self.toml,
             **self.fields,
         )
+        if trial.config and self.open_premises:
+            premises = [
+                replace(it, status="open") if it.name in self.open_premises else it
+                for it in trial.config.premises
+            ]
+            trial = replace(trial, config=replace_fields(trial.config, premises=premises))
         return trial if self.after is None else continue_after_faults(trial, self.after)
 
     def with_installed_release(self, where: EngineConfig) -> TrialSource:
-        """Return these options with the release of the real server, unless they give a release."""
+        """Return these options with the release of the real server, unless they give a release.
+
+        The server on this machine says nothing about the user's cluster, so it settles no premise.
+        """
         trial = self.trial(None)
         given = trial.raw.get("settings", {})
         complete = AddonHook.REAL_RELEASE.load()(trial.scenario.policy, given, where)
         added = [f"{name}={value}" for name, value in complete.items() if name not in given]
-        return self._replace(settings=[*self.settings, *added])
+        premises = trial.config.premises if trial.config else ()
+        still_open = frozenset(it.name for it in premises if it.status == "open")
+        return self._replace(settings=[*self.settings, *added], open_premises=still_open)
 
 
 class OutputFiles(NamedTuple):

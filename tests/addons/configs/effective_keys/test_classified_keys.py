@@ -4,7 +4,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from support.config_samples import read, services
+from support.config_samples import read, services, why_keys_fail
 from support.key_lists import Example, key_lists
 
 import capray
@@ -12,7 +12,6 @@ from capray.addons.configs.entries import normalize
 from capray.addons.configs.products import formats
 from capray.addons.configs.table_of_faults.requirements import (
     accept_unmodelled_keys,
-    why_requirements_cannot_pass,
 )
 from capray.commands.support.trials.config_options import note_config
 from capray.errors import InputWarning
@@ -32,7 +31,7 @@ def read_example(folder: Path, server: str, example: Example, nodes: int | None)
 
 
 def unconfirmed(config: capray.ClusterConfig) -> set[str]:
-    return {column for column in ALL_COLUMNS if why_requirements_cannot_pass(config, column)}
+    return {column for column in ALL_COLUMNS if why_keys_fail(config, column)}
 
 
 @pytest.mark.parametrize(("server", "key"), HARMFUL)
@@ -45,7 +44,7 @@ def test_only_a_harmful_configuration_leaves_the_affected_conditions_unconfirmed
     affected = set().union(*(COLUMNS[kind] for kind in row.affects))
     assert unconfirmed(config) == (ALL_COLUMNS if "losses" in row.affects else affected)
     assert name in config.reasons[name]
-    assert config.reasons[name] in why_requirements_cannot_pass(config, min(affected))
+    assert config.reasons[name] in why_keys_fail(config, min(affected))
     assert unconfirmed(accept_unmodelled_keys(config, [name])) == set()
     assert row.safe
     for number, example in enumerate(row.safe):
@@ -59,7 +58,7 @@ def test_no_harmless_key_is_taken_for_a_key_that_matters(tmp_path, server):
     names = f"{keys.safer} {keys.place} {keys.harmless}".split()
     lines = "\n".join(keys.line.format(key=name) for name in names)
     config = read_example(tmp_path, server, lines, 3)
-    assert {why_requirements_cannot_pass(config, column) for column in ALL_COLUMNS} == {""}
+    assert {why_keys_fail(config, column) for column in ALL_COLUMNS} == {""}
 
 
 @pytest.mark.parametrize("server", key_lists())

@@ -9,7 +9,6 @@ from support.config_samples import compose, container, read, resource
 SOURCE, REPLICA = "rpl_semi_sync_source_enabled", "rpl_semi_sync_replica_enabled"
 SEMISYNC, ASYNC = {"replication": "semisync"}, {"replication": "async"}
 LOOSE = f"loose_{SOURCE}=1\nloose_{REPLICA}=1\n"
-LIST = ["member-list"]
 
 
 def mysql(*replica_switches: str) -> dict[str, str]:
@@ -97,11 +96,6 @@ READ: dict[str, tuple[dict[str, str], dict[str, Any], list[str]]] = {
         [],
     ),
     "no binary log": ({"my.cnf": "skip-log-bin\nsync_binlog=1"}, {}, ["log_bin"]),
-    "two names of groups": (
-        compose(*(f"image: mysql, command: --group-replication-group-name={x}" for x in "aab")),
-        {"replication": "group"},
-        LIST,
-    ),
     "the standbys have the listed names": (
         standbys('ANY 1 (A, "b")', named("a"), named("B")),
         {},
@@ -138,7 +132,7 @@ READ: dict[str, tuple[dict[str, str], dict[str, Any], list[str]]] = {
     "a member without the set's name": (
         compose("image: mongo, command: --replSet a", "image: mongo") | MEMBERS,
         {},
-        LIST,
+        ["replSet"],
     ),
     "members with the set's name": (
         compose(*["image: mongo, command: --replSet a"] * 2) | MEMBERS,
@@ -148,7 +142,7 @@ READ: dict[str, tuple[dict[str, str], dict[str, Any], list[str]]] = {
     "two names of Cassandra clusters": (
         compose(container("cassandra", CASSANDRA_CLUSTER_NAME="a"), "image: cassandra"),
         {},
-        LIST,
+        ["cluster_name"],
     ),
     "one node's snitch ignores the racks": (
         compose(ring("SimpleSnitch", "a"), ring("GossipingPropertyFileSnitch", "b")),

@@ -4,9 +4,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from support.config_samples import bitnami, compose, container, read, services, strimzi
+from support.config_samples import (
+    bitnami,
+    compose,
+    container,
+    open_premises,
+    read,
+    services,
+    strimzi,
+)
 
-DOUBT = ["coordination-service"]
 CONSUL = "image: hashicorp/consul"
 THREE = "a:1:2;b:1:2;c:1:2"
 
@@ -80,7 +87,7 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
     ),
     "an unread file decides Consul's role": (
         compose(*WITH_CONSUL, f"{CONSUL}, command: agent -config-dir=/etc/consul.d"),
-        (4, {"etcd": [3]}, DOUBT),
+        (4, {"etcd": [3]}, []),
     ),
     "an etcd that Patroni does not use": (
         compose(*WITH_CONSUL, CONSUL, "image: etcd, scale: 3"),
@@ -117,7 +124,7 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
     ),
     "ZooKeeper servers without an ensemble": (
         compose(*brokers(3), "image: zookeeper, scale: 3"),
-        (6, {}, DOUBT),
+        (6, {}, []),
     ),
     "only the brokers list ZooKeeper's servers": (
         compose(*brokers(4, "a:1,b:1,c:1/kafka")),
@@ -129,7 +136,7 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
     ),
     "five ZooKeeper servers do not fit on three brokers": (
         {"server.properties": "broker.id=1\nzookeeper.connect=a,b,c,d,e"},
-        (3, {}, DOUBT),
+        (3, {}, []),
     ),
     "Strimzi's ZooKeeper": (
         {"k.yaml": strimzi("Kafka", "{kafka: {replicas: 2}, zookeeper: {replicas: 3}}")},
@@ -230,9 +237,9 @@ def test_a_stand_in_is_named_and_needs_a_node(
 ) -> None:
     files = READ[name][0]
     assert rules in read(tmp_path, files).nearest
-    assert read(tmp_path, files, nodes=3).unsafe == DOUBT
-    assert not read(tmp_path, files, nodes=4).unsafe
-    assert not read(tmp_path, files, nodes=3, settings={setting: [2]}).unsafe
+    assert "coordination" in open_premises(read(tmp_path, files, nodes=3))
+    placed = read(tmp_path, files, nodes=3, settings={setting: [2]})
+    assert "coordination" not in open_premises(placed)
 
 
 def test_consul_is_external_if_the_files_have_only_its_clients(tmp_path: Path) -> None:

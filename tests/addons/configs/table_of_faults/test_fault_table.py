@@ -181,13 +181,15 @@ def test_failed_trial_aborts_the_fault_table(simulate, monkeypatch):
         simulate("mysql", {}, "primary crashes", length_s=1)
 
 
-def test_headline_states_the_result_and_one_assumption_that_is_not_repeated():
-    notes = ["It is assumed that a holds.", "It is assumed that b holds."]
-    table = table_of(harm(lost_s=3), nearest="X is Y", deciding=["a holds", "b holds"], notes=notes)
+def test_headline_states_the_result_and_names_the_open_premises(tmp_path):
+    (tmp_path / "zoo.cfg").write_text("tickTime=2000")
+    premises = capray.read_config(tmp_path / "zoo.cfg", nodes=3).premises
+    table = table_of(harm(lost_s=3), nearest="X is Y", premises=premises, notes=["Z."])
     assert describe.headline(table) == (
-        "If the leader crashes, 3 s of acknowledged writes are lost, assuming that b holds."
+        "If the leader crashes, 3 s of acknowledged writes are lost, assuming that the open "
+        "premises hold (topology, reads, release)."
     )
-    assert describe.assumptions(table.config) == ["X is Y.", notes[0]]
+    assert describe.notes_on_files(table.config) == ["X is Y.", "Z."]
 
 
 def test_numbers_of_nodes_do_not_read_as_counts():

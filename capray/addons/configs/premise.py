@@ -1,0 +1,163 @@
+"""`Premise`, which declares a fact that decides the answer and that configuration files often lack.
+
+A database lists its premises in `ConfigFormat.premises`. A premise is open until an option of the
+user's or an explicit value in the files settles it, so a reader that overlooks something can only
+make `--require` fail. A format calls `Draft.settle` if it has found such a value, and `Draft.guess`
+if it had to choose. `table_of_faults/open_premises.py` applies the result to the conditions.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+
+from capray.addons.configs.cluster import NODES, Draft, Metrics, PremiseStatus, StatedPremise
+from capray.common.theme import format_count
+from capray.errors import show_us
+from capray.policies import load
+from capray.policies.common.render_config_files import format_value
+from capray.scenario.parse_settings import fields_of
+
+TOPOLOGY = "topology"
+FAILOVER = "failover-tool"
+COORDINATION = "coordination"
+READS = "reads"
+RELEASE = "release"
+IMAGE_SCRIPTS = "image-scripts"
+EFFECTIVE_SETTINGS = "effective-settings"
+
+
+@dataclass(frozen=True)
+class Premise:
+    """A fact about the real cluster on which the simulation relies.
+
+    Attributes:
+        name: The name with which the user accepts the premise.
+        claim: What is simulated, as a clause that follows "that", or a function that returns such a
+            clause. A setting's name in braces stands for its simulated value.
+        command: The command that shows the truth on a real server, or the place that does.
+        remedy: How the user settles the premise, as a clause in the imperative.
+        settings: The settings that settle the premise if the user or a key gives each of them.
+        affects: The metrics that can differ if the premise is false.
+        applies: A function that returns whether a completed draft relies on the premise.
+    """
+
+    name: str
+    claim: str | Callable[[Draft], str]
+    command: str
+    remedy: str = ""
+    settings: tuple[str, ...] = ()
+    affects: Metrics = "all"
+    applies: Callable[[Draft], bool] = lambda draft: True
+
+
+def has_several_nodes(draft: Draft) -> bool:
+    """Return whether the cluster has more than one node."""
+    return draft.nodes > 1
+
+
+def nodes_premise(command: str) -> Premise:
+    """Return the premise on the number of servers, which `command` lists."""
+
+    def claim(draft: Draft) -> str:
+        own = format_count(draft.nodes - len(draft.external_nodes), "node")
+        return f"the cluster has {draft.composition or own}"
+
+    return Premise(NODES, claim, command, "give the number with --nodes")
+
+
+def reads_premise(setting: str, values: str, place: str) -> Premise:
+    """Return the premise on where clients read, which `setting` selects with one of `values`.
+
+    `place` says where an application makes that choice.
+    """
+    claim = f"clients read as with {setting}={{{setting}}}"
+    remedy = f"give the value with --set {setting}={values}"
+    return Premise(READS, claim, place, remedy, (setting,), "reads", has_several_nodes)
+
+
+def release_premise(product: str, modelled: str, command: str, *settings: str) -> Premise:
+    """Return the premise on the servers' release, for a policy that models the release `modelled`.
+
+    `settings` are the settings that select a release, if the policy has any.
+    """
+
+    def claim(draft: Draft) -> str:
+        if not draft.version or "version" in draft.overridden:
+            return f"the servers behave like {product} {modelled}"
+        version = ".".join(map(str, draft.version))
+        return f"the servers have {'the latest release of ' * (len(draft.version) < 3)}version {version}"
+
+    options = " ".join(f"--set {name}={{{name}}}" for name in settings)
+    remedy = f"give the release as in {options}" if settings else ""
+    return Premise(RELEASE, claim, command, remedy, settings)
+
+
+# These premises depend on the kind of the files, and not on the database.
+OF_FILES = (
+    Premise(
+        IMAGE_SCRIPTS,
+        "the scripts of the images, charts and operators change no modelled setting",
+        "the settings of a running container",
+        applies=lambda draft: any(one.nodes or one.image for one in draft.sections),
+    ),
+    Premise(
+        EFFECTIVE_SETTINGS,
+        "",
+        "the settings of a running server",
+        "pass those with --config",
+        applies=lambda draft: EFFECTIVE_SETTINGS in draft.guesses,
+    ),
+)
+
+
+def state_premises(
+    policy: str, premises: Sequence[Premise], draft: Draft, given: Collection[str], dump: str
+) -> list[StatedPremise]:
+    """Return the premises on which a completed draft relies, with their values and statuses.
+
+    `given` has the names of the settings that the user gives, and `nodes` if the user gives that.
+    `dump` is the command that prints the settings of a running server, if the database has one.
+    """
+    declared = {premise.name for premise in (*premises, *OF_FILES)}
+    assert draft.guesses.keys() <= declared, "every guess must leave a declared premise open"
+    values = _simulated_values(policy, draft)
+    stated = []
+    for premise in (*premises, *OF_FILES):
+        if not premise.applies(draft):
+            continue
+        status = _status(premise, draft, given)
+        claim = premise.claim if isinstance(premise.claim, str) else premise.claim(draft)
+        guesses = draft.guesses.get(premise.name, ()) if status == "open" else ()
+        clauses = dict.fromkeys(filter(None, [claim.format_map(values), *guesses]))
+        stated.append(
+            StatedPremise(
+                name=premise.name,
+                status=status,
+                value=", and that ".join(clauses),
+                affects=premise.affects,
+                command=dump if dump and premise in OF_FILES else premise.command,
+                remedy=premise.remedy.format_map(values),
+            )
+        )
+    return stated
+
+
+def _status(premise: Premise, draft: Draft, given: Collection[str]) -> PremiseStatus:
+    """Return what settles a premise. An option outweighs a guess, and a guess any other sign."""
+    settings = {NODES} if premise.name == NODES else set(premise.settings)
+    if settings and settings.issubset(given):
+        return "option"
+    if premise.name in draft.guesses:
+        return "open"
+    explicit = draft.stated.keys() - draft.disputed_settings - draft.unread_settings
+    has_keys = settings and settings <= {*given, *explicit}
+    return "files" if has_keys or premise.name in draft.settled else "open"
+
+
+def _simulated_values(policy: str, draft: Draft) -> dict[str, str]:
+    """Return the value of each of the policy's settings, as `--set` takes it."""
+    defaults = {
+        name: show_us(field.default) if name.endswith("_us") and field.default else field.default
+        for name, field in fields_of(load(policy).Settings).items()
+    }
+    values = {**defaults, **draft.settings, **draft.overrides}
+    return {name.removesuffix("_us"): format_value(value) for name, value in values.items()}
