@@ -20,7 +20,11 @@ INDENT = "  "
 
 def print_versus(narration: NarratedComparison, page: Path | None = None) -> None:
     """Print a comparison. `page` is the path of its HTML report, if there is one."""
-    opening = [*_wrap([narration.opening]), *_wrap([narration.headline], TERMINAL["answer"])]
+    opening = [
+        *_wrap([narration.effect], TERMINAL["answer"]),
+        *_wrap([narration.opening]),
+        *_wrap([narration.headline], TERMINAL["answer"]),
+    ]
     footer = [*_wrap(narration.notes), *_wrap([narration.scope], TERMINAL["faint"])]
     if page is not None:
         footer.append(Text(f"Report: {page}", TERMINAL["faint"]))

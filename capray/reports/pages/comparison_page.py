@@ -79,7 +79,7 @@ def write_comparisons(
     sections += [_list_trials(results, legend), definitions_section()]
     title = join_names(legend)
     heading = (
-        comparisons[0][0].headline
+        f"{comparisons[0][0].effect} {comparisons[0][0].headline}".lstrip()
         if len(results) == 2
         else f"A comparison of {len(results)} results"
     )

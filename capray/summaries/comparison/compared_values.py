@@ -58,6 +58,7 @@ EXPLANATIONS: Mapping[str, str] = {
     "undecided": "The difference could be chance. Add seeds to both results.",
     "untested": "The trials with a value are too few for a test.",
     "not judged": "The trials differ in length, which alone can change this value.",
+    "not compared": "The metric is tested only if --measure names it too.",
     "large": "The values differ by 10 percentage points or a factor of 1.5, or more.",
 }
 

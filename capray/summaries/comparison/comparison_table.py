@@ -4,19 +4,25 @@ The main metrics (`MAIN_METRICS`) are each side's availability, the write outage
 writes, overwritten writes, linearizability and the time to converge, in this order. `--measure`
 replaces them.
 
-If a main metric differs for a configuration, it is listed at all of that configuration's points.
-Any other metric gets a row for its largest regression, and one for its largest improvement. The
-metrics with a significant difference come first, because the headline counts those differences.
+If a main metric differs for a configuration, it is listed at all of that configuration's points. A
+metric that the user named is listed even if it does not differ. Any other metric gets a row for its
+largest regression, and one for its largest improvement. The metrics with a significant difference
+come first, because the headline counts those differences.
+
+Availability can be bought with stale reads, so a point that has a row for an availability also has
+one for the stale reads.
 
 A `Line` is the statistical test of one metric at one point.
 """
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from itertools import product
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
+from capray.measures.measure import definition_of
 from capray.measures.readings import Reading, history_only_column, timed_metric_of, times_an_event
 from capray.summaries.comparison.change_size import change_sizer, is_decided
 from capray.summaries.comparison.compared_values import average_both, judge_difference, rounds_away
@@ -45,6 +51,11 @@ MAIN_METRICS: Mapping[str, Sequence[str]] = {
     "linearizable": (),
     "convergence_us": (),
 }
+# Beside an availability stands the first of these metrics that has a value at the point.
+STALE_FRACTIONS = (
+    *("stale_read_fraction_during", "stale_read_fraction"),
+    *("provably_stale_read_fraction_during", "provably_stale_read_fraction"),
+)
 MOST_ROWS = 40
 VERDICT_FIELDS = ("told_apart", "configuration_told_apart", "in_every_pair", "worse", "verdict")
 
@@ -85,6 +96,17 @@ class ComparedValue(NamedTuple):
     def is_counted(self) -> bool:
         """Whether the difference is significant, so that the headline counts it."""
         return self.line is not None and is_significant(self.line)
+
+    @property
+    def is_availability(self) -> bool:
+        """Whether the row shows the availability of any clients."""
+        definition = definition_of(self.metric)
+        return definition is not None and definition.measure.startswith("availability")
+
+    @property
+    def has_value(self) -> bool:
+        """Whether either result has a value to show."""
+        return any(mean.rank is not None for mean in self.means)
 
     @property
     def quota(self) -> tuple[object, ...]:
@@ -151,40 +173,74 @@ def list_compared_values(
 
     `named` has the metrics that the user asked for. If there are any, they replace `MAIN_METRICS`.
     """
-    main = dict.fromkeys(map(timed_metric_of, named), ()) or MAIN_METRICS
+    metrics = list(map(timed_metric_of, named))
     by_label: dict[str, list[ComparedPoint]] = {}
     for point in points:
         by_label.setdefault(point.place[0], []).append(point)
-    values = [it for own in by_label.values() for it in _list_configuration(own, main, only_worse)]
+    values = []
+    for own in by_label.values():
+        values += _add_stale_reads(list(_list_configuration(own, metrics, only_worse)), only_worse)
     counted = {value.group for value in values if value.is_counted}
+    # The stale reads stay near the availability.
+    labels = {
+        value.point.place[0] for value in values if value.is_counted and value.is_availability
+    }
+    counted.update(product(labels, STALE_FRACTIONS))
     return sorted(values, key=lambda value: value.group not in counted)
 
 
+def _compare(point: ComparedPoint, metric: str, only_worse: bool, is_main: bool) -> ComparedValue:
+    line = point.lines.get(metric)
+    means = average_both(metric, point.trials, line)
+    verdict = judge_difference(means, line, only_worse)
+    return ComparedValue(point, metric, line, means, verdict, is_main)
+
+
 def _list_configuration(
-    points: Sequence[ComparedPoint], main: Mapping[str, Sequence[str]], only_worse: bool
+    points: Sequence[ComparedPoint], named: Sequence[str], only_worse: bool
 ) -> Iterator[ComparedValue]:
+    main = dict.fromkeys(named, ()) or MAIN_METRICS
+
     def is_main(point: ComparedPoint, metric: str) -> bool:
         if metric not in main or any(it in point.lines for it in main[metric]):
             return False
         return metric in point.lines or not main[metric]
 
-    def compare(point: ComparedPoint, metric: str) -> ComparedValue:
-        line = point.lines.get(metric)
-        means = average_both(metric, point.trials, line)
-        verdict = judge_difference(means, line, only_worse)
-        return ComparedValue(point, metric, line, means, verdict, is_main(point, metric))
-
     metrics = dict.fromkeys([*MAIN_METRICS, *main, *(it for point in points for it in point.lines)])
     for metric in metrics:
-        values = [compare(point, metric) for point in points if is_main(point, metric)]
-        if any(value.verdict for value in values):
-            yield from (it for it in values if any(mean.rank is not None for mean in it.means))
+        values = [_compare(it, metric, only_worse, True) for it in points if is_main(it, metric)]
+        if metric in named or any(value.verdict for value in values):
+            yield from [value for value in values if value.has_value] or values[:1]
     for metric in metrics:
         for point in points:
             line = point.lines.get(metric)
             is_changed = line and is_decided(line) and not is_main(point, metric)
-            if is_changed and (value := compare(point, metric)).verdict:
+            if is_changed and (value := _compare(point, metric, only_worse, False)).verdict:
                 yield value
+
+
+def _add_stale_reads(values: Sequence[ComparedValue], only_worse: bool) -> list[ComparedValue]:
+    """Return a configuration's rows, with the stale reads of each point that has an availability.
+
+    The added rows follow the availabilities among the main metrics, if there are any.
+    """
+    listed = _stale_reads_by_place(values)
+    points = {it.point.place: it.point for it in values if it.is_availability}
+    added = []
+    for point in (point for place, point in points.items() if place not in listed):
+        rows = (_compare(point, metric, only_worse, True) for metric in STALE_FRACTIONS)
+        if row := next((row for row in rows if row.has_value), None):
+            # A test would change the exit code, but a blank verdict would mean no difference.
+            is_untested = row.line is None and not rounds_away(row.means, None)
+            added.append(row._replace(verdict=("not compared",)) if is_untested else row)
+    ends = (at + 1 for at, it in enumerate(values) if it.is_main and it.is_availability)
+    end = max(ends, default=len(values))
+    return [*values[:end], *added, *values[end:]]
+
+
+def _stale_reads_by_place(values: Sequence[ComparedValue]) -> dict[Place, ComparedValue]:
+    """Return the first row with a fraction of stale reads for each point that has such a row."""
+    return {it.point.place: it for it in reversed(values) if it.metric in STALE_FRACTIONS}
 
 
 def drop_rounded(points: Sequence[ComparedPoint], lines: Sequence[Line]) -> list[Line]:
@@ -206,8 +262,9 @@ def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[C
     """Shorten the table to about `MOST_ROWS` rows, and return these in their original order.
 
     `failing` has the differences that make the command fail. The largest of them always stays. So
-    does each configuration's largest new anomaly of each kind, and so do all significant
-    differences if they fit. The remaining room goes to significant and then to large differences,
+    does each configuration's largest new anomaly of each kind, a row of each main metric, and all
+    significant differences if they fit. A row of an availability keeps its stale reads.
+    The remaining room goes to significant and then to large differences,
     and is shared equally among the metrics.
     """
     importance = _rank_values(values)
@@ -219,9 +276,19 @@ def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[C
             required.setdefault((value.line["configuration"], anomaly_kind_of(value.metric)), value)
         if value.line and (place_of(value.line), timed_metric_of(value.metric)) in reasons:
             required.setdefault("exit code", value)
+        if value.is_main:
+            required.setdefault(value.metric, value)
     counted = [value for value in values if value.is_counted]
     kept = [*required.values(), *(counted if len(counted) <= MOST_ROWS else ())]
-    shown = set(map(id, kept))
+    stale = _stale_reads_by_place(values)
+
+    def with_stale_reads(value: ComparedValue) -> set[int]:
+        return {
+            id(value),
+            id(stale.get(value.point.place, value) if value.is_availability else value),
+        }
+
+    shown = set[int]().union(*map(with_stale_reads, kept))
     listed = Counter(value.quota for value in values if id(value) in shown)
     candidates = []
     for value in (value for value in ranked if id(value) not in shown):
@@ -238,9 +305,12 @@ def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[C
                 has_both,
                 -position,
             )
-            candidates.append((priority, id(value)))
+            candidates.append((priority, value))
     candidates.sort(key=lambda it: it[0], reverse=True)
-    shown.update(key for _, key in candidates[: max(0, MOST_ROWS - len(shown))])
+    for _, value in candidates:
+        if len(shown) >= MOST_ROWS:
+            break
+        shown |= with_stale_reads(value)
     return [value for value in values if id(value) in shown]
 
 

@@ -168,7 +168,8 @@ def _omit_unchanged(
     A configuration is removed only if all its points were compared. Nothing is removed if no
     configuration changed.
     """
-    kept = {own_line_label(trials[0]) for value in values for trials in value.point.trials}
+    changed = (value for value in values if value.verdict)
+    kept = {own_line_label(trials[0]) for value in changed for trials in value.point.trials}
     if not any(value.line and is_decided(value.line) for value in values):
         return results, []
     for result, own in zip(results[1:], points):

@@ -18,6 +18,7 @@ from capray.summaries.comparison.compared_values import (
     name_metric,
 )
 from capray.summaries.comparison.comparison_table import ComparedPoint, ComparedValue
+from capray.summaries.comparison.main_effect import describe_main_effect
 from capray.summaries.curves.caption import describe_real_servers
 from capray.summaries.curves.several_results import choose_headings
 from capray.summaries.headline.sentences import format_partition_duration
@@ -74,6 +75,7 @@ class NarratedComparison(NamedTuple):
         notes: The sentences below the table.
         axes: The headings of the columns that identify a row's point.
         opening: Sentences on the trials, the code and the settings that differ.
+        effect: A sentence on a change that has the same direction at most points, or "".
     """
 
     names: tuple[str, str]
@@ -85,6 +87,7 @@ class NarratedComparison(NamedTuple):
     notes: tuple[str, ...] = ()
     axes: Sequence[str] = ()
     opening: str = ""
+    effect: str = ""
 
 
 def describe_comparison(
@@ -121,7 +124,7 @@ def describe_comparison(
     notes += filter(None, [reversal, _describe_unequal_lengths(points)])
     real = [row for it in points for own in it.trials for row in own if row.get("real_server")]
     notes += [describe_real_servers(real)] if real else []
-    listed = {value.point.place[0] for value in values}
+    listed = {value.point.place[0] for value in (*shown, *(it for it in values if it.verdict))}
     listed.update(it.place[0] for it in points if any(map(is_significant, it.lines.values())))
     if shown and (others := [name for label, name in headings.items() if label not in listed]):
         subject = (
@@ -132,7 +135,7 @@ def describe_comparison(
         notes.append(f"No significant change was found for {subject}.")
     if hidden := len(values) - len(shown):
         rows = format_count(hidden, "more row" if shown else "row")
-        notes.append(f"Add --all to list all points and metrics that differ ({rows}).")
+        notes.append(f"Add --all to list all points and metrics ({rows}).")
     return NarratedComparison(
         names,
         count_differences(table),
@@ -142,6 +145,7 @@ def describe_comparison(
         _describe_scope(points, list(headings.values()), axes),
         tuple(notes),
         axes,
+        effect=describe_main_effect(names, points, values, headings),
     )
 
 

@@ -26,7 +26,8 @@ _INSTEAD = {
     **dict.fromkeys(("partition", "shape"), 'Variant(policy="etcd", shape="majority")'),
     **dict.fromkeys(("set", "settings"), 'Variant(policy="etcd", settings={"pre_vote": True})'),
     **dict.fromkeys(
-        ("grid", "over"), 'Grid(nodes=[3], durations=["5s"], over={"heartbeat": ["50ms", "1s"]})'
+        ("grid", "over"),
+        'Grid(nodes=[3], durations=["5s"], over={"election_timeout": ["1s", "3s"]})',
     ),
 }
 
