@@ -12,10 +12,12 @@ only because no read succeeded. With `--json`, such a history also has the field
 
 import gc
 import json as json_module
+import os
 import re
 import sys
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, TextIO
 from unicodedata import normalize
@@ -25,7 +27,7 @@ import msgspec
 from capray.commands.support.split_history import SplitHistoryDetector
 from capray.commands.terminal.check_output import as_json, format_proof, print_answer
 from capray.common.text_files import read_text
-from capray.errors import InputError, invalid_value
+from capray.errors import InputError, invalid_value, refused_because
 from capray.explaining.violation.append_only_log import narrate_log_violation
 from capray.explaining.violation.isolation import narrate_isolation_violation
 from capray.explaining.violation.linearizability import NarratedRequest, narrate_violation
@@ -71,7 +73,8 @@ from capray.record.importers.operation_aliases import normalize_operation_names,
 from capray.record.lasting_writes import without_lasting_ttls
 from capray.record.memory_guard import IN_PARTS
 from capray.record.operation_kinds import BLIND_UPDATES
-from capray.record.record import Operation
+from capray.record.record import Operation, Record
+from capray.record.stored_records import is_real, is_simulated
 
 # The state budget of each additional check that helps to explain an invalid history.
 _EXCUSE_BUDGET = 20_000
@@ -141,6 +144,7 @@ def check(
     columns: str | None = None,
     together: bool = False,
     proof: bool = False,
+    trial: str | None = None,
 ) -> int:
     """Check each history file, print its verdict, and return the exit code.
 
@@ -148,7 +152,7 @@ def check(
     checked.
 
     Args:
-        files: The history files, or results directories of trials on real servers.
+        files: The history files, or results directories.
         model: The data model. By default it is inferred from the operations.
         initial: The initial value as JSON. Text that is not JSON is taken as a string.
         consistency: One of `CONSISTENCIES`. `ladder` finds the strongest level that holds.
@@ -163,6 +167,7 @@ def check(
         columns: The column names of a table, for example `process=client,f=op`.
         together: Whether the files are parts of one history.
         proof: Whether to print the formal evidence too.
+        trial: The key of the trial to check in each results directory.
     """
     out, err = out or sys.stdout, err or sys.stderr
     try:
@@ -178,8 +183,10 @@ def check(
             columns=parse_columns(columns),
             proof=proof,
         )
+        if together and trial is not None:
+            raise refused_because("trial", trial, "--together merges history files")
         groups = (
-            [list(files)] if together else [[source] for file in files for source in _expand(file)]
+            [list(files)] if together else [[it] for file in files for it in _expand(file, trial)]
         )
         counts = _check_each(groups, request, json, figure, (out, err))
     except InputError as error:
@@ -241,33 +248,38 @@ def _check_each(
     return counts
 
 
-class _RealTrialName(str):
-    """The name of a trial on real servers, which knows where the trial's record is stored."""
+class _StoredTrialName(str):
+    """The name of a trial in a results directory, which can get the trial's record."""
 
-    directory: Path
-    digest: str
+    read_record: Callable[[], Record]
 
 
-def _expand(file: str | Path) -> Sequence[str | Path]:
-    """Return the trials of a directory that `--engine real` wrote, or else just `file`."""
+def _expand(file: str | Path, key: str | None) -> Sequence[str | Path]:
+    """Return the trials to check if `file` is a results directory, and otherwise just `file`.
+
+    Without the `key` of a trial, all real trials are checked, because they need no replay.
+    """
     directory = Path(file)
-    if not ((directory / "records").is_dir() and (directory / "manifest.json").is_file()):
+    if key is None and not os.path.isfile(directory / "manifest.json"):
         return [file]
     from capray.sweep.results import Results
+    from capray.sweep.trial_records import read_record, select_trial
 
+    results = Results(directory)
+    manifest = results.manifest()
+    if key is None and is_simulated(manifest) and manifest["kind"] == "run":
+        return [file]  # `capray run` stores its history, whose lines the messages can name.
+    rows = results.ordered()
     names = []
-    for row in Results(directory).ordered():
-        names.append(name := _RealTrialName(f"{directory} {row['key']}"))
-        name.directory, name.digest = directory, row["record"]
-    return names or [file]
+    for row in rows if key is None and is_real(manifest) and rows else [select_trial(rows, key)]:
+        names.append(name := _StoredTrialName(f"{directory} {row['key']}"))
+        name.read_record = partial(read_record, directory, manifest, row)
+    return names
 
 
 def _read(files: Sequence[str | Path], request: CheckOptions) -> HistoryFile:
-    if isinstance(trial := files[0], _RealTrialName):
-        from capray.record.stored_records import load_record
-
-        history = load_record(trial.directory, trial.digest).history
-        return HistoryFile(history, lambda position: position + 1, {})
+    if isinstance(trial := files[0], _StoredTrialName):
+        return HistoryFile(trial.read_record().history, lambda position: position + 1, {})
     if len(files) == 1:
         return read_file(files[0], request.columns)
     return read_merged_history(files, request.columns)

@@ -148,9 +148,7 @@ def test_exported_history_of_a_sweep_trial_matches_its_stored_row(tmp_path: Path
     assert sum(not op.final for op in read_history(tmp_path / "h.edn")) == row["operations"]
     assert parsed((tmp_path / "t.log").read_text())
     for wrong_key in (None, "x|3|1s|000009"):
-        with pytest.raises(
-            InputError, match="one of the 2 trials: 'x|3|1s|000000'".replace("|", r"\|")
-        ):
+        with pytest.raises(InputError, match=re.escape("the first keys are 'x|3|1s|000000'")):
             export_trial(tmp_path / "out", wrong_key, tmp_path / "h.edn", None, None)
     with pytest.raises(InputError, match="no output file was given"):
         export_trial(tmp_path / "out", key, None, None, None)

@@ -4,7 +4,7 @@ from typing import Any
 
 from capray.measures.measure import count_nodes, measure
 from capray.record.record import FaultWindow, Operation, Record, Version
-from capray.sweep.storage.import_runs import _build_record
+from capray.sweep.storage.recorded_runs import build_record
 from support.operations import operation
 
 S = 1_000_000
@@ -85,4 +85,4 @@ def read(value: int | None, node: int, invoke: int, final: bool = False) -> Oper
 def measure_history(history, faults=(), nodes=None, initial=None):
     """Measure a history of client operations as `capray import` does."""
     nodes = count_nodes(history, faults) if nodes is None else nodes
-    return measure(_build_record("imported", nodes, list(history), list(faults), {}), initial)
+    return measure(build_record("imported", nodes, list(history), list(faults), {}), initial)

@@ -9,8 +9,18 @@ Histories = Annotated[
     typer.Argument(
         help=(
             "History files, plain or gzipped: Jepsen's EDN, JSON Lines, CSV, or the "
-            "formats of Plume and dbcop."
+            "formats of Plume and dbcop. You can also give a results directory."
         )
+    ),
+]
+Trial = Annotated[
+    str | None,
+    typer.Option(
+        "--trial",
+        metavar="KEY",
+        help="A trial of the results directory, by its value in the `key` column of table.csv. "
+        "If the directory has several trials and this option is missing, capray names a few that "
+        "had an anomaly.",
     ),
 ]
 Model = Annotated[

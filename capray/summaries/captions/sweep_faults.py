@@ -27,7 +27,7 @@ def describe_sweep_faults(manifest: Manifest) -> dict[Place, str]:
 
 def _faults(manifest: Manifest) -> Iterator[tuple[Place, Sequence[FaultWindow]]]:
     if manifest.get("kind") == "recorded":
-        from capray.sweep.storage.import_runs import runs_listed_in_manifest
+        from capray.sweep.storage.recorded_runs import runs_listed_in_manifest
 
         for run in runs_listed_in_manifest(manifest):
             others = [fault for fault in run.faults if fault.kind != "partition"]

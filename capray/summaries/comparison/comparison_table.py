@@ -263,10 +263,13 @@ def thin_out(values: Sequence[ComparedValue], failing: Sequence[Line]) -> list[C
 
     `failing` has the differences that make the command fail. The largest of them always stays. So
     does each configuration's largest new anomaly of each kind, a row of each main metric, and all
-    significant differences if they fit. A row of an availability keeps its stale reads.
-    The remaining room goes to significant and then to large differences,
-    and is shared equally among the metrics.
+    significant differences if they fit. The remaining room goes to significant and then to large
+    differences, and is shared equally among the metrics. An availability keeps its stale reads.
+
+    The unchanged configurations are left out if any other has changed.
     """
+    changed = {value.point.place[0] for value in values if value.verdict}
+    values = [value for value in values if value.point.place[0] in changed] or values
     importance = _rank_values(values)
     ranked = sorted(values, key=importance, reverse=True)
     reasons = {(place_of(line), timed_metric_of(line["measure"])) for line in failing}

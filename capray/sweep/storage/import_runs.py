@@ -27,7 +27,7 @@ again. Imported runs have no replica versions or counters, so the metrics that n
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime, time
 from pathlib import Path
 from typing import Any
@@ -49,7 +49,7 @@ from capray.errors import (
     show_us,
 )
 from capray.measures.inputs.phases import Groups
-from capray.measures.inputs.register_view import as_registers, initial_of
+from capray.measures.inputs.register_view import initial_of
 from capray.measures.measure import count_nodes, measure
 from capray.measures.service.availability_bound import Placement
 from capray.record.history_files import HistoryFile, read_file, read_history
@@ -60,28 +60,17 @@ from capray.scenario.partition_shapes import named_shape, resolve
 from capray.scenario.toml_format import convert_units, read_toml
 from capray.sweep.results import ResultsWriter, new_manifest
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.recorded_runs import (
+    FOLDER,
+    RecordedRun,
+    build_record,
+    read_record_of_run,
+    read_stored_run,
+    runs_listed_in_manifest,
+)
 
-FOLDER = "histories"
 EPOCH_US = 1_000_000_000_000_000  # later times (from 2001) are treated as Unix timestamps
 RUN_FIELDS = ("history", "label", "nodes", "duration", "faults")
-
-
-class RecordedRun(msgspec.Struct, kw_only=True, forbid_unknown_fields=True):
-    """The manifest's entry for one history that was recorded outside capray, such as by Jepsen.
-
-    `history` is the name of its file in `histories/`. `seed` only numbers the runs that have the
-    same label, cluster size and partition duration. `origin` is the time on the history's clock, in
-    microseconds, that becomes time 0 of the run.
-    """
-
-    label: str
-    nodes: int
-    duration: str
-    seed: int = 0
-    history: str = ""
-    faults: list[FaultWindow]
-    placement: dict[str, tuple[int, ...]] = {}
-    origin: int = 0
 
 
 def import_runs(
@@ -132,18 +121,13 @@ def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
     return plain if run.origin else {name: plain[name] for name in plain if name != "origin"}
 
 
-def runs_listed_in_manifest(manifest: Manifest) -> list[RecordedRun]:
-    """Return the imported runs that a manifest lists."""
-    return msgspec.convert(manifest["spec"]["runs"], list[RecordedRun])
-
-
 def remeasure_runs(manifest: Manifest, directory: Path) -> list[Row]:
     """Recompute the rows of imported results from their stored histories, sorted by key.
 
     Raises InputError if a history cannot be read.
     """
     rows = [
-        _build_row(run, read_record_of_run(run, directory / FOLDER / Path(run.history).name))
+        _build_row(run, read_stored_run(run, directory))
         for run in runs_listed_in_manifest(manifest)
     ]
     return sorted(rows, key=lambda row: str(row["key"]))
@@ -162,56 +146,8 @@ def iter_first_record_per_label(
             seen.add(run.label)
             yield (
                 f"{run.label}, {run.nodes} nodes, {run.duration} partition, recorded",
-                read_record_of_run(run, directory / FOLDER / Path(run.history).name),
+                read_stored_run(run, directory),
             )
-
-
-def read_record_of_run(run: RecordedRun, file: Path) -> Record:
-    """Read the history of an imported run into a `Record`. Raises InputError for an invalid
-    file.
-    """
-    history = as_registers(_subtract_time_origin(read_history(file), run.origin))
-    return _build_record(run.label, run.nodes, history, run.faults, run.placement, run.seed)
-
-
-def _build_record(
-    label: str,
-    nodes: int,
-    history: list[Operation],
-    faults: list[FaultWindow],
-    placement: Mapping[str, Iterable[int]],
-    seed: int = 0,
-) -> Record:
-    """Wrap an imported history and its faults in a `Record`, from which metrics are computed.
-
-    Unlike the record of a simulated trial, it has no replica states or message counts. `placement`
-    maps each key to the nodes that store it. If it is empty, every node stores every key.
-    """
-    keys = sorted({op.key for op in history if op.key is not None})
-    replicas_by_key = placement or {key: range(nodes) for key in keys}
-    return Record(
-        policy=label,
-        nodes=nodes,
-        seed=seed,
-        scenario="",
-        history=history,
-        faults=faults,
-        versions=None,
-        placement={key: tuple(replicas) for key, replicas in replicas_by_key.items()},
-        counters={},
-        end=max((op.invoke if op.complete is None else op.complete for op in history), default=0),
-    )
-
-
-def _subtract_time_origin(history: list[Operation], origin: int) -> list[Operation]:
-    """Subtract `origin` from all times of the history in place, and return the history."""
-    if origin:
-        for op in history:
-            for name in ("invoke", "complete", "intended", "deadline"):
-                at = getattr(op, name)
-                if at is not None:
-                    setattr(op, name, at - origin)
-    return history
 
 
 def _build_row(run: RecordedRun, record: Record) -> Row:
@@ -451,7 +387,7 @@ def record_from_history(
     window = _build_partition_fault_window(
         cut_us, heal_us, "|".join(",".join(map(str, group)) for group in groups), groups
     )
-    return _build_record(name, nodes, list(history), [window], placement or {})
+    return build_record(name, nodes, list(history), [window], placement or {})
 
 
 def read_real_server_run_index(folder: str | Path) -> dict[str, dict[str, Any]]:

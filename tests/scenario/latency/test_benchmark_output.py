@@ -16,7 +16,8 @@ from capray.scenario.latency.distributions import (
 from capray.scenario.latency.regions import read_regions
 from capray.scenario.toml_format import read_toml
 from capray.sweep.results import Results
-from capray.sweep.storage.import_runs import import_runs, runs_listed_in_manifest
+from capray.sweep.storage.import_runs import import_runs
+from capray.sweep.storage.recorded_runs import runs_listed_in_manifest
 
 
 def samples(tmp_path: Path, text: str, **options: Any) -> Any:
