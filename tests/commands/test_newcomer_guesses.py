@@ -40,6 +40,12 @@ def test_a_script_given_as_a_policy_leads_to_the_experiment(tmp_path, monkeypatc
     assert "`capray experiment my_study.py`" in error
 
 
+def test_an_unknown_option_of_a_script_leads_to_its_help(monkeypatch, capsys):
+    status, _, error = run_cli(monkeypatch, capsys, "experiment", "cap_tradeoff", "--quick")
+    assert status == 2
+    assert "--help lists the options, and --scale ci" in error
+
+
 def test_a_cluster_with_its_size_first_names_the_right_call():
     with pytest.raises(capray.InputError, match=r'Cluster\("cassandra", nodes=5\)'):
         capray.Cluster(5, policy="ap")

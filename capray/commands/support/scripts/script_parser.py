@@ -182,6 +182,7 @@ class ScriptParser(ArgumentParser):
             advice = suggest_sweep_option(typed) if has_grid else ""
             flags = [*sweep_flags, *map(_flag, self.own_actions)]
             hint = f". {advice}" if advice else ask_if_meant(nearest_names(typed, flags))
+        hint = hint or ". --help lists the options, and --scale ci runs only a few trials"
         self.error(f"unrecognized arguments: {' '.join(words)}{hint}")
 
     def error(self, message: str) -> NoReturn:
