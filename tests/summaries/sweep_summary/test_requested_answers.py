@@ -148,7 +148,7 @@ def test_the_summary_says_whether_the_partition_isolated_the_leader(shapes, exte
 @pytest.mark.parametrize(("policy", "is_noted"), [("crdt", True), ("abd", False)])
 def test_a_single_trial_gets_the_same_warning(policy, is_noted, monkeypatch, capsys) -> None:
     options = ["--engine", "local", "--nodes", "3", "--rate", "1", "--keys", "5000"]
-    _, out, _ = run_cli(monkeypatch, capsys, "run", policy, *options, "--duration", "5s")
+    _, out, _ = run_cli(monkeypatch, capsys, "run", policy, *options)
     text = " ".join(out.split())
     assert "Linearizable yes" in text
     assert ("does not promise that. Requests conflict more often on fewer keys" in text) == is_noted
