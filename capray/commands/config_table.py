@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults import describe, table_doubts
 from capray.addons.configs.table_of_faults.fault_table import FaultTable, build_fault_table
 from capray.addons.configs.table_of_faults.fault_trials import FaultRow, with_worst_lengths
 from capray.addons.configs.table_of_faults.requirements import unmodelled_keys
@@ -137,7 +137,7 @@ class _RowPreview:
 
 def _answer(table: FaultTable, config: ClusterConfig) -> list[str]:
     """Return the lines that do not depend on the fix: the summary, the table and its caveats."""
-    lines = [*_wrap(describe.headline(table)), *_wrap(describe.warning(table))]
+    lines = [*_wrap(describe.headline(table)), *_wrap(table_doubts.warning(table))]
     lines += ["", describe.title(config), "", *_table(table)]
     if caveats := describe.caveats(table):
         lines += ["", *_wrap(" ".join(caveats))]

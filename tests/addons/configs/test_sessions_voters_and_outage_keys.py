@@ -7,7 +7,7 @@ from support.config_samples import why_keys_fail
 
 import capray
 from capray.addons.configs.products import formats
-from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults import describe, table_doubts
 from capray.addons.configs.table_of_faults.fault_table import FaultTable
 from capray.addons.configs.table_of_faults.fault_trials import FaultRow
 from capray.addons.configs.table_of_faults.requirements import (
@@ -127,7 +127,9 @@ def test_an_unknown_loss_has_the_reason_of_its_trials():
     table = table_of(
         {"policy": "cassandra", "nodes": 3}, lost_writes=None, unchecked_writes="values expired"
     )
-    assert describe.warning(table) == "Whether writes are lost is unknown, because values expired."
+    assert (
+        table_doubts.warning(table) == "Whether writes are lost is unknown, because values expired."
+    )
 
 
 def test_a_modelled_key_on_which_the_servers_disagree_is_not_called_ignored(tmp_path):

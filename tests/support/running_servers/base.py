@@ -12,7 +12,8 @@ from typing import ClassVar, NamedTuple
 from capray.addons.configs.advice.checked_lines import checked_lines
 from capray.addons.configs.advice.instructions import explain_change
 from capray.addons.configs.advice.placed_lines import place_changes
-from capray.addons.configs.cluster import ClusterConfig, Place
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.entries import Place
 from capray.addons.real_servers.database import address_of
 from capray.addons.real_servers.requirements import find_server, server_environment
 from capray.addons.real_servers.server_processes import AS_NOBODY, ServerProcesses

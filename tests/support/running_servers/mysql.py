@@ -3,7 +3,8 @@
 import shlex
 from typing import ClassVar
 
-from capray.addons.configs.cluster import ClusterConfig, Place
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.entries import Place
 from capray.addons.databases.mysql.advice import SEMISYNC
 from capray.addons.databases.mysql.real_server import BASE_OPTIONS
 from capray.addons.real_servers.database import address_of

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from capray.addons.configs.advice import Change, Settings, advice_of
-from capray.addons.configs.cluster import ClusterConfig, Place
-from capray.addons.configs.entries import normalize, printable, unquote
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.entries import Place, normalize, printable, unquote
 from capray.errors import UNITS_US, duration_us, warn_input
 from capray.policies.common.render_config_files import config_keys, render_config_files
 

@@ -38,8 +38,8 @@ from capray.addons.configs.table_of_faults.table_doubts import (
     describe_unmarked_doubt,
     format_node_outage,
     is_confirmed,
+    warning,
 )
-from capray.addons.configs.table_of_faults.table_doubts import warning as warning  # noqa: PLC0414
 from capray.addons.configs.table_of_faults.usual_faults import leader_word
 from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_count, format_duration, join_names

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from capray.addons.choose.page import render_snippet
 from capray.addons.configs.cluster import ClusterConfig
-from capray.addons.configs.table_of_faults import describe
+from capray.addons.configs.table_of_faults import describe, table_doubts
 from capray.addons.configs.table_of_faults.fault_table import FaultTable
 from capray.addons.configs.table_of_faults.fault_trials import FaultRow
 from capray.addons.configs.table_of_faults.requirements import unmodelled_keys
@@ -43,7 +43,7 @@ def render_page(
     parts = [
         f'<p class="faint">{escape(describe.title(config))}</p>',
         f"<h1>{_text(describe.headline(table))}</h1>",
-        *(f"<p>{_text(sentence)}</p>" for sentence in [describe.warning(table)] if sentence),
+        *(f"<p>{_text(sentence)}</p>" for sentence in [table_doubts.warning(table)] if sentence),
         *(f"<p><b>The requirement {_text(violation)}.</b></p>" for violation in violations),
         _table(table.rows, table.worst, config),
         *(f"<p>{_text(sentence)}</p>" for sentence in describe.caveats(table)),

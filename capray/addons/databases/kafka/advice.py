@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, ClassVar
 
 from capray.addons.configs.advice import Advice, Change, Settings
-from capray.addons.configs.cluster import ClusterConfig, Place
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.entries import Place
 
 if TYPE_CHECKING:
     from capray.policies.kafka.settings import KafkaSettings

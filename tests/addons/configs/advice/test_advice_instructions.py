@@ -10,7 +10,8 @@ import capray
 from capray.addons.configs.advice import advice_of
 from capray.addons.configs.advice.checked_lines import checked_lines
 from capray.addons.configs.advice.instructions import explain_change
-from capray.addons.configs.cluster import ClusterConfig, Place
+from capray.addons.configs.cluster import ClusterConfig
+from capray.addons.configs.entries import Place
 from capray.addons.databases.cassandra.config_cql import parse_keyspaces
 from capray.policies.mysql.settings import MySqlSettings
 
