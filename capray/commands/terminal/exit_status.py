@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from typing import NoReturn
 
 from capray.commands.terminal.interrupts import INTERRUPTED, describe_interrupt, exit_on_interrupt
-from capray.commands.terminal.stdout import MainThreadStdout, outlive_closed_streams
+from capray.commands.terminal.stdout import MainThreadStdout, flush_stdout, outlive_closed_streams
 from capray.commands.terminal.wrap_and_progress import fit_output_to_terminal
 from capray.common.install_advice import command_to_install_extra
 from capray.errors import (
@@ -55,9 +55,11 @@ def exit_on_error(name: str) -> Iterator[None]:
         # Otherwise this command's notes would be stored with later results of the same process.
         at_exit.callback(NOTED.clear)
         try:
-            with exit_on_interrupt(name):
-                yield
-            sys.stdout.flush()
+            try:
+                with exit_on_interrupt(name):
+                    yield
+            finally:
+                flush_stdout()
             return
         except InputError as error:
             message, status = str(error), 2
@@ -75,5 +77,4 @@ def exit_on_error(name: str) -> Iterator[None]:
                 raise
             message, status = describe_write_error(error), 2
         print(f"{name}: {message}", file=sys.stderr, flush=True)
-        sys.stdout.flush()
         sys.exit(status)

@@ -58,9 +58,26 @@ class _OutputPipe(io.FileIO):
         except OSError as error:
             if not is_closed_pipe(error):
                 raise
-        with open(os.devnull, "wb") as nowhere:  # Child processes then inherit no broken pipe.
-            os.dup2(nowhere.fileno(), self.fileno())
+        _redirect_to_null_device(self.fileno())  # Child processes then inherit no broken pipe.
         return len(data)
+
+
+def _redirect_to_null_device(descriptor: int) -> None:
+    with open(os.devnull, "wb") as nowhere:
+        os.dup2(nowhere.fileno(), descriptor)
+
+
+def flush_stdout() -> None:
+    """Write the rest of a command's output, or raise OSError, for example if the disk is full.
+
+    After an error, the rest is discarded. Python would otherwise try again at its exit, print a
+    traceback and change the exit code.
+    """
+    try:
+        sys.stdout.flush()
+    except OSError:
+        _redirect_to_null_device(sys.stdout.fileno())
+        raise
 
 
 def outlive_closed_streams() -> None:
