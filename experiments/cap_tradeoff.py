@@ -5,7 +5,8 @@
 Each cluster spans three zones, and a network partition isolates the leader's zone. plot.html shows
 each side's availability, the stale reads, the lost and overwritten writes and the time to converge at
 every point. over-time.html shows what happened during the longest partition and after it.
-`--scale full` adds clusters of 99 nodes and more seeds, and `--policy postgres` runs PostgreSQL.
+`--scale full` adds clusters of 99 nodes and more seeds. `--policy postgres` runs PostgreSQL, and
+`--policy cp,all-vote` compares ZooKeeper's three voters with an ensemble in which all nodes vote.
 
 Options such as `--policy cp,ap --nodes 6,51 --durations 5s,30s` run other points, and
 `--durations 2s..120s:2s` shows how the time to converge jumps. To adapt a copy, edit the constants at
@@ -23,6 +24,7 @@ MYSQL = {"replication": "semisync", "client_hosts": [0, 1, 2]}
 FAILOVER = {"promote_after": "15s", "failover_tool_node": 1, "errant_transactions": "discard"}
 QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 PATRONI = {"use_pg_rewind": True}  # Without it, a former primary that has diverged cannot rejoin.
+VOTERS = 3  # ZooKeeper's other nodes are observers, as in most large ensembles.
 DURATIONS = ["5s", "10s", "20s", "40s", "60s"]
 SIZES = {"ci": [3, 9], "default": [3, 9, 30], "full": [3, 9, 30, 99]}
 SEEDS = {"ci": 1, "default": 3, "full": 8}
@@ -36,19 +38,24 @@ METRICS = [
     "discarded_writes",
     "convergence",
 ]
+# A label identifies stored trials, so these configurations get a fuller name for display.
+NAMES = {
+    "MySQL without failover (CA)": f"MySQL {MYSQL['replication']} without failover (CA)",
+    "MySQL with failover": f"MySQL {MYSQL['replication']} with failover",
+    "ZooKeeper (CP)": f"ZooKeeper with {VOTERS} voters (CP)",
+}
 
 
 def database(label: str, policy: str, settings: dict, cap: str = "") -> capray.Variant:
     """Return a configuration that the summary describes. `--policy cp` selects `cap="CP"`."""
-    return capray.Variant(
-        label=label, policy=policy, settings=settings, shape=PARTITION, about={"cap": cap}
-    )
+    shown = {"label": label, "name": NAMES.get(label, ""), "about": {"cap": cap}}
+    return capray.Variant(policy=policy, settings=settings, shape=PARTITION, **shown)
 
 
 CONFIGURATIONS = [
     database("MySQL without failover (CA)", "mysql", MYSQL, cap="CA"),
     database("MySQL with failover", "mysql", MYSQL | FAILOVER),
-    database("ZooKeeper (CP)", "zookeeper", {"voters": 3}, cap="CP"),
+    database("ZooKeeper (CP)", "zookeeper", {"voters": VOTERS}, cap="CP"),
     database("Cassandra ONE RF=3 (AP)", "cassandra", {}, cap="AP"),
     database("Cassandra QUORUM RF=3", "cassandra", QUORUM),
 ]
@@ -56,6 +63,7 @@ POSTGRES = [
     database("PostgreSQL, Patroni async", "patroni", PATRONI),
     database("PostgreSQL, Patroni sync", "patroni", PATRONI | {"synchronous_mode": True}),
 ]
+ALL_VOTE = [database("ZooKeeper, all nodes vote", "zookeeper", {})]
 
 
 def build_sweep(options: Namespace, *, nodes=(), durations=()) -> capray.Sweep:
@@ -78,7 +86,7 @@ STUDY = capray.Study(
     question="What does each database give up?",
     sweep=build_sweep,
     seeds=SEEDS,
-    on_request={"postgres": POSTGRES},
+    on_request={"postgres": POSTGRES, "all-vote": ALL_VOTE},
 )
 
 if __name__ == "__main__":

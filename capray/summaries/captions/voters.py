@@ -9,7 +9,6 @@ from statistics import fmean
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names, with_article
-from capray.errors import can_recommend
 from capray.measures.readings import (
     IN_SENTENCE_AS_LENGTH,
     NODE_OUTAGE,
@@ -23,7 +22,6 @@ from capray.summaries.points.plot_series import names_by_label, read_point
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.specification.voting_nodes import Voters, voters_at
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.user_measures import AXIS_PREFIX
 
 VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
 
@@ -70,23 +68,18 @@ def describe_observers(points: Sequence[Sequence[Row]]) -> Iterator[str]:
     """Yield a note for each database that has observers, which are nodes without a vote.
 
     The note compares the write outage of the serving side with that of the slowest node, if they
-    differ. It can also name the setting that makes all nodes vote.
+    differ.
 
     Observers can reconnect long after the voters have elected a leader. That lowers the availability
     of a larger cluster, which a reader would otherwise attribute to its quorums.
     """
     by_policy: dict[str, list[Sequence[Row]]] = {}
     for trials in points:
-        if VOTERS in trials[0] and registered_profile(trials[0]["policy"]).without_observers:
+        if VOTERS in trials[0] and registered_profile(trials[0]["policy"]).has_observers:
             by_policy.setdefault(trials[0]["policy"], []).append(trials)
-    for policy, own in by_policy.items():
-        delayed = list(filter(_has_slower_node, own))
-        sentences = [_compare_outages(max(delayed, key=_delay_of_slowest_node))] if delayed else []
-        setting = registered_profile(policy).without_observers
-        is_axis = AXIS_PREFIX + setting.partition("=")[0] in own[0][0]
-        if can_recommend("--set") and not is_axis:
-            sentences.append(f"With --set {setting}, all nodes vote and none is an observer.")
-        yield " ".join(sentences)
+    for own in by_policy.values():
+        if delayed := list(filter(_has_slower_node, own)):
+            yield _compare_outages(max(delayed, key=_delay_of_slowest_node))
 
 
 def _read_outages(trials: Sequence[Row]) -> tuple[Reading, Reading]:

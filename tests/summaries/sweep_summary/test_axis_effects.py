@@ -10,7 +10,7 @@ from support.headline_rows import SLOW, S, summary_text
 import capray
 from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
 from capray.commands.support.sweeps.sweep_options import SweepOptions
-from capray.errors import InputWarning, refusing_options
+from capray.errors import InputWarning
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.sweep.grid import points
@@ -235,9 +235,7 @@ def test_the_outage_of_observers_stands_beside_that_of_the_voters() -> None:
     outages = {"write_outage_us": 11 * S, "slowest_node_write_outage_us": 30 * S}
     example = build_example(SweepOptions(), 9, **outages)
     assert "was 11 s on the serving side, and 30 s for the slowest node" in summary_text(*example)
-    assert "--set voters=0" in summary_text(*example)
-    with refusing_options(["--set"]):
-        assert "--set" not in summary_text(*example)
+    assert "--set" not in summary_text(*example)
     assert "voters" not in summary_text(*build_example(SweepOptions(), 3, **outages))
 
 

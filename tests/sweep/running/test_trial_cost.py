@@ -61,7 +61,11 @@ def test_the_duration_is_refused_if_the_rate_was_chosen_or_no_rate_helps(fields)
 
 @pytest.mark.parametrize(
     ("policy", "most_nodes", "remedy"),
-    [("zookeeper", 9, "voters=5"), ("etcd", 9, "fewer nodes"), ("mysql", 76, "connections=1000")],
+    [
+        ("zookeeper", 9, "fewer nodes"),
+        ("etcd", 9, "fewer nodes"),
+        ("mysql", 76, "connections=1000"),
+    ],
 )
 def test_an_oversized_cluster_gets_a_note_whose_remedy_works(policy, most_nodes, remedy):
     load = {"workload": {"total_rate": 10}}
