@@ -46,7 +46,8 @@ NOT_FOR_SCRIPTS = ("spec", "config", "measure", "open", "database", "server_path
 SCRIPT_HELP = {
     "policy": "Run only these configurations, given by policy or by label.",
     "durations": "The durations of the fault, such as 5s,30s or the range 2s..120s:2s.",
-    "scale": "The size of the experiment. The scale ci runs only a few trials.",
+    "scale": "The size of the experiment. The scale ci runs only a few trials. For a plain Sweep, "
+    "it runs one seed of the shortest and the longest partition at the first size.",
     "seeds": "The number of seeds for each grid point. The script sets the default.",
 }
 # The command through which a built-in script runs, such as `capray experiment locks`, or "".

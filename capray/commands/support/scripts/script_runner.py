@@ -77,10 +77,11 @@ def run_sweep_script(
     report of its own refuses all six options.
 
     Args:
-        build_sweep: The sweep, of which `--scale ci` runs one seed at the first size and duration.
-            It may also be a function that returns the sweep, and whose argument is true for
-            `--scale ci`. By default, every trial runs with one Ray actor for each node. A script
-            passes a `Study` instead to define its own scales, options, default engine or report.
+        build_sweep: The sweep, of which `--scale ci` runs one seed at the first size, with the
+            shortest and the longest partition. It may also be a function that returns the sweep, and
+            whose argument is true for `--scale ci`. By default, every trial runs with one Ray actor
+            for each node. A script passes a `Study` instead to define its own scales, options,
+            default engine or report.
         description: The text that `--help` prints, usually the script's `__doc__`.
         answer: A function that answers the script's question from the results, in plain text. The
             answer opens the output and the report, and capray adds the trials' anomalies. The
