@@ -9,16 +9,20 @@ import shlex
 import warnings
 from functools import partial
 
+from msgspec.structs import replace
+
 from capray.commands.support.options import command_line, drop_unset_options
 from capray.commands.support.sweeps.sweep_axes import (
+    SweepAxes,
     cap_tradeoff_over_axes,
     fit_to_zones,
     is_cap_class,
     is_zone_axis,
+    nine_databases_over_axes,
     parse_sweep_axes,
     replace_axes,
+    short_sweep_over_axes,
     split_at_commas,
-    sweep_over_axes,
 )
 from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
 from capray.commands.support.sweeps.sweep_options import BEYOND_STOCK, SweepOptions
@@ -52,37 +56,45 @@ def build_sweep(options: SweepOptions) -> Sweep:
 
 
 def _load_sweep(options: SweepOptions) -> Sweep:
-    """Return the sweep of a specification file and of `--config`, or else a built-in sweep."""
+    """Return the sweep of a file, of `--config` or of `--policy`, or else the nine-database sweep."""
     axes = parse_sweep_axes(options.policy, options.durations, options.nodes)
-    spec, config, scale, seeds, zones = (
-        options.spec,
-        options.config,
-        options.scale,
-        options.seeds,
-        options.zones,
-    )
-    if spec is None and not config:
-        if axes.policies and all(map(is_cap_class, axes.policies)):
-            return cap_tradeoff_over_axes(axes, zones, scale, seeds)
-        # This import executes a script in experiments/, which no other sweep may depend on.
-        from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
+    has_file = options.spec is not None or options.config
+    if not (has_file or axes.policies):
+        return _load_nine_database_sweep(axes, options)
+    if not has_file and any(map(is_cap_class, axes.policies)):
+        return cap_tradeoff_over_axes(axes, options.zones, options.scale, options.seeds)
+    if options.scale != "default":
+        warn_input(
+            f"--scale {options.scale} has no effect, because it applies only to the built-in sweep"
+        )
+    if has_file:
+        return select_configurations(_read_sweep(axes, options), axes.policies)
+    sweep = short_sweep_over_axes(fit_to_zones(axes, options.zones))
+    return replace(sweep, **drop_unset_options(seeds=options.seeds))
 
-        if not axes.nodes:  # The built-in sweep has large clusters on purpose.
-            warnings.simplefilter("ignore", ClusterSizeWarning)
-        axes = fit_to_zones(axes, zones)
-        if any(axes):
-            return sweep_over_axes(build_partition_sweep(scale), axes, seeds)
-        return build_partition_sweep(scale, seeds)
+
+def _load_nine_database_sweep(axes: SweepAxes, options: SweepOptions) -> Sweep:
+    # This import executes a script in experiments/, which no other sweep may depend on.
+    from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
+
+    if not axes.nodes:  # The built-in sweep has large clusters on purpose.
+        warnings.simplefilter("ignore", ClusterSizeWarning)
+    axes = fit_to_zones(axes, options.zones)
+    if any(axes):
+        return nine_databases_over_axes(build_partition_sweep(options.scale), axes, options.seeds)
+    return build_partition_sweep(options.scale, options.seeds)
+
+
+def _read_sweep(axes: SweepAxes, options: SweepOptions) -> Sweep:
+    """Return the sweep of a specification file, of `--config`, or of both."""
+    spec, config = options.spec, options.config
     if spec is not None and os.path.isfile(spec / "manifest.json"):
         remedy = f"Name it with --out, or check it with `capray reproduce {shlex.quote(str(spec))}`"
         raise refused_because("file", str(spec), f"it is a results directory. {remedy}")
-    if scale != "default":
-        warn_input(f"--scale {scale} has no effect, because it applies only to the built-in sweep")
     raw = replace_axes(expand_sweep_file(read_toml(spec)) if spec else {}, axes)
     if config:
         from capray.commands.support.trials.config_options import sweep_from_config
 
         varies_zones = any(is_zone_axis(axis.partition("=")[0]) for axis in options.grid)
-        raw = sweep_from_config(config, raw, parse_zones(zones), varies_zones)
-    wanted = sweep_from_dict(raw | drop_unset_options(seeds=seeds), (spec or config[0]).stem)
-    return select_configurations(wanted, axes.policies)
+        raw = sweep_from_config(config, raw, parse_zones(options.zones), varies_zones)
+    return sweep_from_dict(raw | drop_unset_options(seeds=options.seeds), (spec or config[0]).stem)

@@ -34,7 +34,7 @@ assert sys.platform != "win32"  # `capray bench` refuses to run on Windows.
 TINY_SWEEP = Sweep(
     name="driver",
     variants=tuple(
-        Variant(label=name, policy=name) for name in ("mysql", "zookeeper", "cassandra")
+        Variant(policy=name, shape="majority") for name in ("mysql", "zookeeper", "cassandra")
     ),
     grids=(Grid(nodes=(3,), durations=("1s", "2s")),),
     at_us=1_000_000,

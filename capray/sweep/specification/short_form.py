@@ -68,14 +68,24 @@ def name_after_policies(policies: Iterable[str]) -> str:
     return "-".join(dict.fromkeys(map(label_of_policy, policies)))
 
 
+def default_shape(policy: str) -> str:
+    """Return the partition topology that a policy gets by default, or raise InputError.
+
+    The partition isolates the leader, because one that spares it causes no failover.
+
+    >>> default_shape("redis"), default_shape("cassandra")
+    ('leader-minority', 'majority')
+    """
+    return "leader-minority" if load(policy).has_leader else "majority"
+
+
 def expand_policy(policy: str | type[Replica]) -> dict[str, Any]:
     """Return the fields of the `Variant` for which a policy's bare name or class stands.
 
-    The partition isolates the leader if the policy has one. Raises InputError for an unknown policy.
+    Raises InputError for an unknown policy.
     """
     name = name_of_policy(policy)
-    shape = "leader-minority" if load(name).has_leader else "majority"
-    return {"policy": name, "shape": shape, "name": registered_profile(name).title}
+    return {"policy": name, "shape": default_shape(name), "name": registered_profile(name).title}
 
 
 def expand_grid(given: Mapping[str, Any], has_grids: bool) -> dict[str, Any]:

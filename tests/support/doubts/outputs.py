@@ -23,7 +23,7 @@ from .texts import read_texts
 ROOT = Path(__file__).parents[3]
 
 CUT = "--nodes 3 --rate 3 --partition leader-minority --for 8s --engine local"
-SWEEP = "sweep --policy redis,ap --nodes 3 --durations 4s,8s --seeds 2 --engine local"
+SWEEP = "sweep --policy redis,cassandra --nodes 3 --durations 4s,8s --seeds 2 --engine local"
 SMALL_SWEEP = "sweep --policy redis --nodes 3 --durations 4s --seeds 2 --engine local"
 # With so many seeds, an event that no longer happens is a significant change.
 MANY_SEEDS = SMALL_SWEEP.replace("--seeds 2", "--seeds 10")

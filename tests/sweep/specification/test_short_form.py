@@ -40,18 +40,26 @@ def test_an_option_replaces_one_axis_of_a_short_file(tmp_path) -> None:
     assert sweep.grids == (Grid(nodes=[5], durations=AXES["durations"]),)
 
 
-def test_a_class_isolates_its_leader_but_a_variant_keeps_its_default_partition() -> None:
+def test_a_class_and_a_variant_isolate_the_leader_and_store_that_partition() -> None:
     model = load("etcd")
     sweep = Sweep(variants=[model, Variant(policy="etcd")], **AXES)
     assert [it.label for it in sweep.variants] == [model.__name__, "etcd"]
-    assert [it.shape for it in sweep.variants] == ["leader-minority", "majority"]
+    assert {it.variant.shape for it in points(sweep)} == {"leader-minority"}
+    assert [it["shape"] for it in sweep_to_dict(sweep)["variants"]] == ["leader-minority"] * 2
 
 
-def test_a_script_runs_its_sweep_or_one_trial_of_each_configuration() -> None:
+def test_a_copy_with_another_policy_gets_the_partition_of_that_policy() -> None:
+    [leaderless] = Sweep(variants=[Variant(policy="crdt")], **AXES).variants
+    assert leaderless.topology == "majority"
+    assert replace(leaderless, policy="redis").topology == "leader-minority"
+
+
+def test_a_script_runs_its_sweep_or_its_shortest_and_longest_partition() -> None:
     assert builder_of(SHORT)(False) == SHORT
-    small = builder_of(SHORT)(True)
-    assert [it.place for it in points(small)] == [(it, 3, 5e6) for it in ("etcd", "cassandra")]
-    assert (small.name, small.seeds) == ("etcd-cassandra-ci", 1)
+    sweep = Sweep(variants=["etcd"], nodes=[3, 9], durations=["0s", "5s", "1min", "2s", "20s"])
+    small = builder_of(sweep)(True)
+    assert [it.place for it in points(small)] == [("etcd", 3, 2e6), ("etcd", 3, 60e6)]
+    assert (small.name, small.seeds) == ("etcd-ci", 1)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from capray.sweep.grid import sweep_from_dict
 from capray.sweep.specification.hidden_points import warn_about_hidden_points
 from capray.sweep.validity.matching import describe_changed_trials
 
-ETCD = {"label": "a", "policy": "etcd"}
+ETCD = {"label": "a", "policy": "etcd", "shape": "majority"}
 GRID = {"nodes": [3], "durations": ["1s", "2s"]}
 SPEC = {"seeds": 2, "at": "1s", "after": "1s", "variants": [ETCD], "grids": [GRID]}
 

@@ -151,7 +151,7 @@ def _tell_apart(variant: Variant, namesakes: Sequence[Variant], replaced: Contai
         for name, value in variant.settings.items()
         if first.settings.get(name) != value and field_name(struct, name) not in replaced
     ]
-    parts += [variant.shape] if variant.shape != first.shape else []
+    parts += [variant.topology] if variant.topology != first.topology else []
     is_enough = parts and len(namesakes) == 1
     return f", {', '.join(parts)}" if is_enough else f" #{len(namesakes) + 1}"
 

@@ -184,4 +184,4 @@ def _with_settings(variant: Variant, given: dict[str, Any]) -> Variant:
 def _behaviour(variant: Variant) -> Variant:
     """Return a configuration without the fields that only describe it."""
     about = {key: value for key, value in variant.about.items() if key != "cap"}
-    return replace(variant, label="", name="", note="", about=about)
+    return replace(variant, label="", name="", note="", about=about, shape=variant.topology)

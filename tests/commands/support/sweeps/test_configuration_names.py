@@ -8,13 +8,20 @@ from msgspec.structs import replace
 
 from capray import Grid, Sweep, Variant
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
-from capray.commands.support.sweeps.sweep_axes import SweepAxes, sweep_over_axes
 from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
 from capray.commands.support.sweeps.sweep_options import SweepOptions
+from capray.sweep.specification.selection import select_configurations
 
 
-def built_in(policy):
-    return sweep_over_axes(build_partition_sweep("ci"), SweepAxes((policy,), ("5s",), (5,)), 1)
+def built_in(word):
+    """Return the configurations of the nine-database sweep that a test's word stands for."""
+    labels = {
+        "cassandra": ["cassandra ONE, RF n", "cassandra QUORUM, RF n"],
+        "patroni": ["patroni, primary in minority"],
+        "kafka": ["kafka, leader confirms"],
+    }
+    sweep = select_configurations(build_partition_sweep("ci"), labels.get(word, [word]))
+    return replace(sweep, grids=[Grid(nodes=[5], durations=["5s"])])
 
 
 def names(sweep, **changes):

@@ -11,7 +11,7 @@ from capray.commands.support.sweeps.sweep_directory import place_sweep
 from capray.commands.support.sweeps.sweep_options import SweepOptions
 from capray.commands.sweep_command import build_sweep
 from capray.errors import InputError
-from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.grid import Sweep, build_trial_scenario, points
 from capray.sweep.study_framework.scripts import load_script
 
 FILE = """
@@ -47,10 +47,6 @@ def test_the_cap_classes_run_the_trials_of_their_script(options, monkeypatch, ca
     assert (request.sweep, directory) == place_sweep(script)
 
 
-def test_the_single_server_is_selected_by_its_policy():
-    assert [it.policy for it in sweep_with(["rdbms"]).variants] == ["rdbms"]
-
-
 def test_the_nine_database_sweep_runs_until_its_clusters_have_settled():
     for sweep in sweep_with(), sweep_with(["etcd"]):
         assert build_trial_scenario(sweep, points(sweep)[0], 0).runs_until_settled
@@ -62,9 +58,14 @@ def test_every_combination_of_the_three_axes_runs():
     assert all(build_trial_scenario(sweep, point, 0).faults for point in points(sweep))
 
 
-def test_a_policy_outside_the_built_in_sweep_runs_with_its_default_settings():
-    (variant,) = sweep_with(["abd"]).variants
-    assert (variant.settings, variant.shape) == ({}, "majority")
+def test_the_names_of_policies_give_the_short_sweep():
+    short = Sweep(name="sweep", variants=["cassandra", "mysql"], nodes=[5], durations=["2s"])
+    assert sweep_with(["cassandra,mysql"], ["2s"]) == short
+
+
+def test_a_class_beside_a_name_is_refused_with_the_command_of_the_script():
+    with pytest.raises(InputError, match="'ap,etcd,cp' .* cap_tradeoff --policy ap,cp`"):
+        sweep_with(["ap,etcd,cp"])
 
 
 def test_without_a_policy_the_configurations_that_fit_any_size_run():
