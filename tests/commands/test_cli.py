@@ -567,3 +567,14 @@ def test_experiment_script_names_an_invalid_option_in_a_one_line_error(
         and printed.err.startswith("a_script.py: ")
         and named in printed.err
     )
+
+
+def test_an_older_python_gets_one_line_that_names_the_version():
+    import subprocess
+
+    code = "import sys; sys.version_info = (3, 11, 2); sys.version = '3.11.2'; import capray"
+    ended = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, check=False
+    )
+    assert ended.returncode == 2
+    assert ended.stderr == "capray needs Python 3.14, but this is Python 3.11.2.\n"

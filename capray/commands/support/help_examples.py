@@ -1,16 +1,35 @@
-"""The examples of `capray --help`, and the layout of the help of `run` and `sweep`.
+"""The help of `capray` itself and of `capray run`, with their examples.
 
-Typer reflows an epilog as prose, which would break the commands, and always puts it last. These
-classes therefore print the text themselves. A test runs every line that begins with `capray run`.
+A test runs every line that begins with `capray run`.
 """
 
-from collections.abc import Mapping
 from typing import Any
 
-from typer.core import TyperCommand, TyperGroup
+from typer.core import TyperGroup
 
-from capray.commands.terminal.wrap_and_progress import columns, wrap_line
+from capray.commands.support.help_layout import Command, describe_options, format_section, wrap
 
+# Each command with its line in `capray --help`, in the order of that list.
+SUMMARIES = {
+    "run": "Simulate a database under a partition or another fault.",
+    "sweep": "Run trials over durations and cluster sizes, and plot the results.",
+    "compare": "Compare results with a baseline.",
+    "reproduce": "Rerun stored results, and check that they are identical.",
+    "experiment": "Run a built-in experiment, or list them all.",
+    "policies": "List the policies, or show the settings of one policy.",
+    "report": "Regenerate the report of stored results, and export its figures.",
+    "export": "Export the history or the messages of one stored trial.",
+    "why": "Find the fault or event that caused a trial's failure.",
+    "search": "Search random faults for a violation of a policy's guarantees.",
+    "choose": "Recommend a configuration of a database for given faults.",
+    "check": "Check recorded histories for linearizability or another level.",
+    "import": "Turn histories that were recorded outside capray into results.",
+    "servers": "List or install the real database servers.",
+    "play": "Explore a simulated cluster in your browser.",
+    "gallery": "Write a website with the lesson and replays of real incidents.",
+    "course": "Write exercises for students, or grade their answers.",
+    "bench": "Benchmark capray itself.",
+}
 OVERVIEW = """
 Examples:
   What happens to etcd if its leader is isolated for 30 s?
@@ -80,41 +99,10 @@ EVERYDAY = (
     *("--fault", "--partition", "--for", "--nodes", "--set", "--config"),
     *("--seeds", "--require", "--figure", "--json"),
 )
-# The sections of the help of `capray sweep` and of the scripts. The first has a script's own options.
-SWEEP_SECTIONS = {
-    "What to sweep": (
-        *("--policy", "--durations", "--nodes", "--partition", "--set", "--grid"),
-        *("--total-rate", "--keys", "--zones", "--config", "--measure"),
-    ),
-    "How many trials to run": ("--scale", "--seeds", "--until-interval", "--max-seeds"),
-    "Results and output": ("--out", "--fresh", "--check", "--open", "--all", "--json", "--help"),
-    "Where trials run": ("--engine", "--address", "--database", "--server-path"),
-    "Tuning Ray": (
-        *("--on-actors", "--in-flight", "--nodes-per-actor", "--fleets", "--placement"),
-        *("--ray-calls", "--dashboard"),
-    ),
-}
-VALUE_NAMES = {
-    **dict.fromkeys(("--for", "--at"), "DURATION"),
-    **dict.fromkeys(("--nodes", "--seed", "--rate"), "N"),
-    **dict.fromkeys(("--figure", "--history", "--shiviz"), "FILE"),
-    **dict.fromkeys(
-        ("--seeds", "--max-seeds", "--in-flight", "--nodes-per-actor", "--fleets"), "N"
-    ),
-    "--until-interval": "METRIC=WIDTH",
-    "--out": "DIR",
-    "--trace": "FROM,TO",
-    "--address": "ADDRESS",
-}
-SCENARIO = (
-    "SCENARIO is the name of a policy or of a built-in incident, or a TOML file with a scenario or "
-    "a story. Options override the file."
-)
 CLIENTS = (
     "Each client runs on one node and sends its requests only to that node, unless a scenario "
     "file adds remote clients in [[clients]]."
 )
-WIDEST = 100  # Longer lines of prose are hard to read.
 
 
 def run_examples() -> str:
@@ -137,77 +125,30 @@ def _list_names() -> str:
 
 
 class GroupWithExamples(TyperGroup):
-    """The group of all commands, whose help ends with `OVERVIEW`."""
+    """The group of all commands, whose help has one line for each and ends with `OVERVIEW`."""
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
-        super().format_help(ctx, formatter)
-        formatter.write(OVERVIEW)
+        commands = (f"  {name:10}  {summary}" for name, summary in SUMMARIES.items())
+        parts = [
+            "Usage: capray COMMAND [OPTIONS]",
+            wrap(" ".join((self.help or "").split())),
+            format_section("Commands", *commands),
+            format_section("Options", *describe_options(self, ctx).values()),
+            wrap(OVERVIEW.strip()),
+        ]
+        formatter.write("\n\n".join(parts))
 
 
-class RunWithExamples(TyperCommand):
-    """The command `run`, whose help begins with its examples and its everyday options."""
+class RunWithExamples(Command):
+    """The command `run`, whose help shows its examples and its everyday options first."""
 
-    def format_help(self, ctx: Any, formatter: Any) -> None:
-        options = _list_visible_options(self, ctx)
-        everyday = [options.pop(name) for name in EVERYDAY]
-        about = [self.help or "", SCENARIO, CLIENTS]
-        lines = ["Usage: capray run [OPTIONS] [SCENARIO]", "", " ".join(about)]
-        lines += RUN_EXAMPLES.splitlines()
-        lines += ["", "Everyday options:", *map(describe_option, everyday)]
-        lines += _list_names().splitlines()
-        lines += ["", "Other options:", *map(describe_option, options.values())]
-        _write_lines(lines, formatter)
-
-
-class SweepWithSections(TyperCommand):
-    """The command `sweep`, whose help begins with what to sweep and ends with the tuning of Ray."""
-
-    def format_help(self, ctx: Any, formatter: Any) -> None:
-        rows = {flag: describe_option(it) for flag, it in _list_visible_options(self, ctx).items()}
-        _write_lines(["Usage: capray sweep [OPTIONS] [FILE.toml]", "", self.help or ""], formatter)
-        formatter.write(f"\n{format_sweep_sections(rows)}\n")
-
-
-def format_sweep_sections(rows: Mapping[str, str]) -> str:
-    """Arrange the rows of a sweep's options, which are given by flag, under their headings."""
-    left = dict(rows)
-    sections = {
-        heading: [left.pop(flag) for flag in flags if flag in left]
-        for heading, flags in SWEEP_SECTIONS.items()
-    }
-    next(iter(sections.values())).extend(left.values())
-    return "\n\n".join(_wrap([f"{heading}:", *own]) for heading, own in sections.items() if own)
-
-
-def _list_visible_options(command: TyperCommand, ctx: Any) -> dict[str, Any]:
-    return {
-        max(param.opts, key=len): param
-        for param in command.get_params(ctx)
-        if param.param_type_name == "option" and not getattr(param, "hidden", False)
-    }
-
-
-def _write_lines(lines: list[str], formatter: Any) -> None:
-    formatter.write(_wrap(lines) + "\n")
-
-
-def _wrap(lines: list[str]) -> str:
-    wrapped: list[str] = []
-    for line in "\n".join(lines).split("\n"):
-        # A line that is continued with a backslash is already laid out.
-        wrapped += [line] if line.endswith("\\") else wrap_line(line, min(columns(), WIDEST))
-    return "\n".join(wrapped)
-
-
-def describe_option(option: Any) -> str:
-    """Return an option of a command and its description as one row of a table."""
-    name = max(option.opts, key=len)
-    value = "" if option.is_flag else f" {option.metavar or VALUE_NAMES.get(name, 'NAME')}"
-    shown = option.show_default if isinstance(option.show_default, str) else option.default
-    return format_option_row(name + value, option.help, shown)
-
-
-def format_option_row(typed: str, description: str, default: object = None) -> str:
-    """Return a row of the help. `typed` is the option with a placeholder for its value."""
-    start = f"  {typed:19}  " if len(typed) <= 19 else f"  {typed}\n{'':23}"
-    return f"{start}{description}" + (f" The default is {default}." if default else "")
+    def format_rows(self, rows: dict[str, str]) -> str:
+        everyday = [rows.pop(flag) for flag in EVERYDAY]
+        parts = [
+            wrap(CLIENTS),
+            wrap(RUN_EXAMPLES.strip()),
+            format_section("Everyday options", *everyday),
+            wrap(_list_names().strip()),
+            format_section("Other options", *rows.values()),
+        ]
+        return "\n\n".join(parts)

@@ -14,9 +14,9 @@ from typing import Any, NoReturn
 
 import typer
 
-from capray.commands.support.help_examples import (
+from capray.commands.support.help_layout import (
     describe_option,
-    format_option_row,
+    format_row,
     format_sweep_sections,
 )
 from capray.commands.support.options import command_line
@@ -244,4 +244,4 @@ def _describe_action(action: Action) -> str:
     default = action.default if has_value and action.default != SUPPRESS else None
     if isinstance(default, list | tuple):
         default = " ".join(map(str, default))
-    return format_option_row(typed, (action.help or "") % vars(action), default)
+    return format_row(typed, (action.help or "") % vars(action), default)
