@@ -33,7 +33,7 @@ ANSWERS_NO = {
     r"capray run --config .*--require": r"lost_writes=0 is violated when the primary is isolated",
     r"--claim linearizable": r"PrimaryCopy: not linearizable",
     r"--claim no-lost-writes": r"stores:AP: a write that was acknowledged or read is lost",
-    r"compare \S+ results/fast": r"MySQL with failover: lost writes rose from 0",
+    r"compare \S+ results/fast": r"MySQL semisync with failover: lost writes rose from 0",
     r"compare \S+ results/eager": r"Lost writes 8 s 0 \d+ worse, new",
 }
 
