@@ -34,7 +34,7 @@ class Premise:
         claim: What is simulated, as a clause that follows "that", or a function that returns such a
             clause. A setting's name in braces stands for its simulated value.
         command: The command that shows the truth on a real server, or the place that does.
-        remedy: How the user settles the premise, as a clause in the imperative.
+        remedy: How the user settles the premise, as a clause in the imperative. It can have names in braces too.
         settings: The settings that settle the premise if the user or a key gives each of them.
         affects: The metrics that can differ if the premise is false.
         applies: A function that returns whether a completed draft relies on the premise.
@@ -59,9 +59,9 @@ def nodes_premise(command: str) -> Premise:
 
     def claim(draft: Draft) -> str:
         own = format_count(draft.nodes - len(draft.external_nodes), "node")
-        return f"the cluster has {draft.composition or own}"
+        return f"the cluster has {own}{draft.composition and f' ({draft.composition})'}"
 
-    return Premise(NODES, claim, command, "give the number with --nodes")
+    return Premise(NODES, claim, command, "give the number as in --nodes {nodes}")
 
 
 def reads_premise(setting: str, values: str, place: str) -> Premise:
@@ -74,20 +74,20 @@ def reads_premise(setting: str, values: str, place: str) -> Premise:
     return Premise(READS, claim, place, remedy, (setting,), "reads", has_several_nodes)
 
 
-def release_premise(product: str, modelled: str, command: str, *settings: str) -> Premise:
+def release_premise(
+    modelled: str, command: str, remedy: str = "", settings: tuple[str, ...] = ()
+) -> Premise:
     """Return the premise on the servers' release, for a policy that models the release `modelled`.
 
-    `settings` are the settings that select a release, if the policy has any.
+    The other arguments are those of `Premise`.
     """
 
     def claim(draft: Draft) -> str:
         if not draft.version or "version" in draft.overridden:
-            return f"the servers behave like {product} {modelled}"
+            return f"the servers behave like {modelled}"
         version = ".".join(map(str, draft.version))
         return f"the servers have {'the latest release of ' * (len(draft.version) < 3)}version {version}"
 
-    options = " ".join(f"--set {name}={{{name}}}" for name in settings)
-    remedy = f"give the release as in {options}" if settings else ""
     return Premise(RELEASE, claim, command, remedy, settings)
 
 
@@ -154,10 +154,11 @@ def _status(premise: Premise, draft: Draft, given: Collection[str]) -> PremiseSt
 
 
 def _simulated_values(policy: str, draft: Draft) -> dict[str, str]:
-    """Return the value of each of the policy's settings, as `--set` takes it."""
+    """Return the value of each of the policy's settings and of `nodes`, as the options take it."""
     defaults = {
         name: show_us(field.default) if name.endswith("_us") and field.default else field.default
         for name, field in fields_of(load(policy).Settings).items()
     }
     values = {**defaults, **draft.settings, **draft.overrides}
+    values[NODES] = draft.nodes - len(draft.external_nodes)
     return {name.removesuffix("_us"): format_value(value) for name, value in values.items()}

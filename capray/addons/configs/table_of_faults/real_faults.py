@@ -170,7 +170,9 @@ class RealFaultRun:
         progress: Progress,
     ) -> None:
         engine = Engine(EngineConfig(engine="local"))
-        self.config, self.seed, self.progress = config, seed, progress
+        # The simulated table reports the open premises, which would hide this table's own doubts.
+        self.config = msgspec.structs.replace(config, premises=[])
+        self.seed, self.progress = seed, progress
         whole, all_rows = plan_fault_rows(raw, engine, progress, config)
         self.unapplied = list(find_unapplied_settings(whole.scenario({}), where))
         settings = raw["settings"].items()

@@ -54,5 +54,5 @@ PREMISES = (
         _LEVELS,
         applies=has_several_nodes,
     ),
-    release_premise("Cassandra", "5.0", "`nodetool version`"),
+    release_premise("Cassandra 5.0, from 5.0.7", "`nodetool version`"),
 )

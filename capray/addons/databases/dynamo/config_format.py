@@ -1,7 +1,17 @@
 """Read riak.conf, because Riak implements the design of Dynamo."""
 
+from capray.addons.configs.cluster import Draft
 from capray.addons.configs.format import ConfigFormat
 from capray.addons.configs.premise import Premise, nodes_premise
+from capray.common.theme import join_names
+
+
+def _describe_quorums(draft: Draft) -> str:
+    """Return a clause with n, r and w, whose defaults are those of `DynamoSettings`."""
+    values = {"n": 3, "r": 2, "w": 2}
+    pairs = [f"{name}={draft.setting(name) or min(it, draft.nodes)}" for name, it in values.items()]
+    return f"all requests use {join_names(pairs)}"
+
 
 FORMAT = ConfigFormat(
     names="riak",
@@ -19,7 +29,7 @@ FORMAT = ConfigFormat(
         nodes_premise("`riak admin member-status`"),
         Premise(
             "consistency",
-            "all requests use the default bucket's n, r and w, or else the policy's defaults",
+            _describe_quorums,
             "`riak admin bucket-type status` and the options of your requests",
             "give the values with --set n=N --set r=N --set w=N",
             ("n", "r", "w"),

@@ -124,7 +124,13 @@ PREMISES = (
         "linearizable or serializable",
         "whether your clients send serializable reads",
     ),
-    release_premise("etcd", "{version}", "`etcdctl endpoint status`", "version", "stream_timeout"),
+    release_premise(
+        "etcd {version} with stream_timeout={stream_timeout}",
+        "`etcdctl endpoint status`",
+        "give the release with --set version=3.4, 3.5 or 3.6 and --set stream_timeout=5s (but 165s "
+        "for 3.5.0 to 3.5.36, 3.6.0 to 3.6.17 and 3.7.0 to 3.7.4)",
+        ("version", "stream_timeout"),
+    ),
     Premise(
         "recovery",
         "members recover from a partition as with stream_timeout={stream_timeout}, which was too "

@@ -45,5 +45,5 @@ PREMISES = (
         "give the weakest value with --set acks=0, 1 or all",
         ("acks",),
     ),
-    release_premise("Kafka", "4.1", "`kafka-topics --version`"),
+    release_premise("Kafka 4.1", "`kafka-topics --version`"),
 )

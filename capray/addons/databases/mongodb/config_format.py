@@ -222,11 +222,16 @@ PREMISES = (
         "write-concern",
         "clients write with w={w}",
         "your connection strings and `getDefaultRWConcern`",
-        "give the value as in --set w=majority",
+        "give the weakest value with --set w=1 or majority",
         ("w",),
     ),
     reads_premise("read_preference", "primary or another mode", "your connection strings"),
-    release_premise("MongoDB", "{version}", "`db.version()`", "version"),
+    release_premise(
+        "MongoDB {version}",
+        "`db.version()`",
+        "give the major version with --set version=N",
+        ("version",),
+    ),
 )
 FORMAT = ConfigFormat(
     names=r"mongo|psmdb",

@@ -66,5 +66,7 @@ PREMISES = (
         applies=has_replicas,
     ),
     reads_premise("routing", "primary or local-reads", "`SHOW PROCESSLIST` on the replicas"),
-    release_premise("MySQL", "8.4", "`SELECT VERSION()`"),
+    release_premise(
+        "MySQL 8.4", "`SELECT VERSION()`", "pass the output of `SHOW VARIABLES` with --config"
+    ),
 )

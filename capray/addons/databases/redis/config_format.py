@@ -346,7 +346,7 @@ PREMISES = (
         FAILOVER,
         _describe_failover,
         "`SENTINEL MASTER`",
-        "pass its output with --config",
+        f"pass its output with --config (without Sentinel, use --set down_after={NO_FAILOVER})",
         applies=has_several_nodes,
     ),
     Premise(
@@ -357,7 +357,7 @@ PREMISES = (
         affects="reads",
         applies=has_several_nodes,
     ),
-    release_premise("Redis", "7.0", "`INFO server`"),
+    release_premise("Redis 7.0", "`INFO server`"),
 )
 FORMAT = ConfigFormat(
     names=r"redis|valkey|sentinel",

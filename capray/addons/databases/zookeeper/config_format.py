@@ -305,7 +305,7 @@ PREMISES = (
         applies=has_several_nodes,
     ),
     reads_premise("read_mode", "local or sync", "whether your clients call sync() before a read"),
-    release_premise("ZooKeeper", "3.8", "`zkServer.sh version`"),
+    release_premise("ZooKeeper 3.8", "`zkServer.sh version`"),
 )
 FORMAT = ConfigFormat(
     names=r"zookeeper|^zoo[\w.-]*\.cfg",
