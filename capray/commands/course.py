@@ -66,10 +66,10 @@ def course(
     ] = False,
     seed: Annotated[
         int | None,
-        typer.Option(min=0, help="The seed of the hidden schedules. By default it is random."),
+        typer.Option(help="The seed of the hidden schedules. By default it is random."),
     ] = None,
     schedules: Annotated[
-        int, typer.Option(min=0, help="The number of hidden schedules that each answer must pass.")
+        int, typer.Option(help="The number of hidden schedules that each answer must pass.")
     ] = SCHEDULES,
     json_: options.Json = False,
     csv: Annotated[
@@ -81,6 +81,9 @@ def course(
         raise InputError(
             "grade: give --grade and the answers together, for example: --grade ann.py answers/"
         )
+    for name, number in (("seed", seed or 0), ("schedules", schedules)):
+        if number < 0:
+            raise invalid_value(name, number, "a whole number from 0")
     if out is not None and out.exists() and not out.is_dir():
         raise invalid_value("out", str(out), "a folder")
     if csv is not None and not grade:
