@@ -4,9 +4,8 @@ These pure functions follow Cassandra 5.0: dht.Murmur3Partitioner (the first hal
 128), calculateNaturalReplicas of locator.SimpleStrategy and locator.NetworkTopologyStrategy, and
 db.ConsistencyLevel.blockFor. The `dynamo` policy uses the same ring.
 
-By default, each node has one token, and the tokens are evenly spaced. This matches `num_tokens: 1`
-with `initial_token`, as in the runs measured on real servers. Several tokens per node (virtual
-nodes) are random, as in dht.BootStrapper.getRandomTokens.
+Several tokens per node (virtual nodes) are random, as in dht.BootStrapper.getRandomTokens. With one
+token per node, the tokens are evenly spaced, which matches `num_tokens: 1` with `initial_token`.
 """
 
 from bisect import bisect_left

@@ -49,9 +49,9 @@ class EtcdSettings(Settings, frozen=True):
         heartbeats. With lease, the leader responds at once for as long as it believes that it is
         the leader. etcd-io/raft calls it ReadOnlyOption. The default is safe, which etcd always
         uses.
-    snapshot_count: The number of applied entries between snapshots, after which the log is
-        compacted. etcd calls it --snapshot-count. The default of 0 selects 100000, or 10000 since
-        3.6.
+    snapshot_count: The number of applied entries between snapshots, after which the model
+        compacts the log. etcd calls it --snapshot-count. The default of 0 selects 100000, or 10000
+        since 3.6.
     snapshot_catchup_entries: The number of entries that compaction keeps for slow followers. The
         default is 5000, as in DefaultSnapshotCatchUpEntries of server.go.
     max_inflight: The maximum number of appends in flight to one follower. The default is 512, as in
