@@ -39,6 +39,7 @@ class Receiver:
         self.primary = -1  # the server that this standby connects to or streams from
         self.heard = 0
         self.is_on_other_branch = False  # whether the latest WAL contradicted this standby's own
+        self.is_rejected = False  # whether the latest open connection ended before any WAL came
         self.backlog_end = -1  # the last LSN of the connection's first message, or -1 before it
         self.failed_at = LONG_AGO_US  # when the standby last had no WAL source and began to connect
         self.dialled = 0  # when the current connection attempt began
@@ -47,7 +48,7 @@ class Receiver:
     def follow(self) -> None:
         """Restart streaming from the server's upstream, or just stop if there is no upstream."""
         self.stop()
-        self.is_on_other_branch = False
+        self.is_on_other_branch = self.is_rejected = False
         if self.server.upstream >= 0:
             self.heard = self.owner.now
             self.owner.later(self.settings.wal_receiver_status_interval_us, self.check_silence)
@@ -82,6 +83,8 @@ class Receiver:
 
     def lost(self) -> None:
         """Schedule the next attempt after the connection has ended or was refused."""
+        if self.state == STREAMS:
+            self.is_rejected = self.backlog_end < 0
         self._hang_up()
         due = self.failed_at + self.settings.wal_retrieve_retry_interval_us
         self.owner.later(max(0, due - self.owner.now), self.dial)

@@ -67,6 +67,7 @@ from capray.policies.postgres.server import (
     Server,
 )
 from capray.policies.postgres.settings import PostgresSettings
+from capray.policies.postgres.status_text import describe_primary, describe_standby
 from capray.replica import Action, Activity, Change, Message, PendingWork, Replica, Request, Stream
 from capray.replica.actions import SWITCHOVER
 from capray.replica.status_text import node_placeholder
@@ -154,15 +155,11 @@ class Postgres(Replica):
         if not server.state:
             return self.driver.describe_activity()
         if server.state == STANDBY:
-            what = "copies" if server.streams else "asks for"
-            upstream = server.upstream
-            return Activity(
-                f"is the standby: {what} the log of {node_placeholder(upstream)}", (upstream,)
-            )
+            return describe_standby(server)
         if server.sessions.waits():
             waits = ", ".join(map(node_placeholder, self.others))
             return Activity(f"is the primary: waits for {waits} to have it too", self.others)
-        return Activity("is the primary: answers writes and reads")
+        return describe_primary(server, "answers writes and reads")
 
     # ---- start and restart -----------------------------------------------------------------------
     def on_start(self) -> None:

@@ -452,7 +452,7 @@ class Server:
             self.receiver.is_on_other_branch = True
             self.receiver.lost()
             return
-        self.receiver.is_on_other_branch = False
+        self.receiver.is_on_other_branch = self.receiver.is_rejected = False
         if message.timeline > log.timeline:
             log.rewind(message.timeline, message.forks, self.replay.applied)
             forks = (message.forks, self.upstream)
