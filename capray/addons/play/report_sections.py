@@ -1,13 +1,12 @@
 """The lesson and the section about a story, which the player adds to reports."""
 
 from collections.abc import Mapping
-from contextlib import nullcontext
 from functools import cache
 from pathlib import Path
 from typing import Any
 
-from capray.common.bare_durations import collect_bare_durations
 from capray.reports.pages.run_page import StorySection
+from capray.sweep.storage.migration.units import accept_units_of_story
 
 
 @cache
@@ -31,8 +30,7 @@ def build_story_section(told: Mapping[str, Any]) -> StorySection:
     from capray.addons.play.site.story_page import render_story_tables
     from capray.addons.play.site.story_presentation import presentation_from_dict
 
-    # Up to version 0.14.0, any bare number in a story meant microseconds.
-    with collect_bare_durations() if told["story"].get("defaults_revision") == 0 else nullcontext():
+    with accept_units_of_story(told["story"]):
         presentation = presentation_from_dict(told["story"], Path(told["name"]))
     busy = any(
         is_busy(animation)
