@@ -16,12 +16,12 @@ from capray.errors import InputError, TrialsFailed
 
 
 class PlayerRequest(msgspec.Struct, forbid_unknown_fields=True):
-    """The body of a player request: the story's steps, and the virtual time in microseconds
-    (`until`) that the animations must cover at least.
+    """The body of a player request: the story's steps, and the time that the page shows or is about
+    to reach (`at`), in virtual microseconds.
     """
 
     steps: list[str]
-    until: int = 0
+    at: int = 0
 
 
 class PageResponse(NamedTuple):
@@ -56,16 +56,17 @@ def handle_page_request(session: PlayerSession, path: str, question: bytes) -> P
 
 
 def _animations(session: PlayerSession, wanted: PlayerRequest) -> tuple[str, bytes]:
-    shown = session.show(wanted.steps, wanted.until)
+    shown = session.show(wanted.steps, at=wanted.at)
     return "application/json", msgspec.json.encode(msgspec.structs.replace(shown, live=True))
 
 
 def _story(session: PlayerSession, wanted: PlayerRequest) -> tuple[str, bytes]:
-    return "application/json", msgspec.json.encode(session.save(wanted.steps, wanted.until))
+    return "application/json", msgspec.json.encode(session.save(wanted.steps, wanted.at))
 
 
 def _page(session: PlayerSession, wanted: PlayerRequest) -> tuple[str, bytes]:
-    return "text/html", render_player_page(session.show(wanted.steps, wanted.until)).encode()
+    shown = msgspec.structs.replace(session.show(wanted.steps, at=wanted.at), opens_at=wanted.at)
+    return "text/html", render_player_page(shown).encode()
 
 
 ANSWERS: dict[str, Callable[[PlayerSession, PlayerRequest], tuple[str, bytes]]] = {

@@ -118,6 +118,7 @@ _LINE = re.compile(
 )
 _LASTS = re.compile(r"(?P<rest>.*\S) for (?P<for>[0-9.]+ *[a-z]+)")
 _OPTIONS = re.compile(r"(?:^| )with (\w+=[^\s,]+(?:, ?\w+=[^\s,]+)*)")
+MOST_DIGITS = 18  # A longer value may not fit into the 64 bits of a stored integer.
 _WORD = re.compile(r"[^\W\d][\w-]*")
 
 
@@ -283,6 +284,9 @@ def read_value(text: str) -> int | str:
     """Parse a step's value, which is an integer, a word or quoted text. Raises InputError."""
     text = text.strip()
     if re.fullmatch(r"-?\d+", text):
+        if len(text.lstrip("-")) > MOST_DIGITS:
+            accepts = f"a number of at most {MOST_DIGITS} digits, or text in quotation marks"
+            raise invalid_value("value", text, accepts)
         return int(text)
     if _WORD.fullmatch(text):
         return text

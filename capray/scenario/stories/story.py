@@ -15,7 +15,7 @@ import msgspec
 from capray.common.atomic_write import write_file
 from capray.common.stored_names import CLAIMS, current_condition
 from capray.common.vocabulary import NO_ANSWER, NOT_OK, nearest_names
-from capray.errors import InputError, describe_names, invalid_value
+from capray.errors import InputError, describe_names, duration_us, invalid_value
 from capray.scenario.fault_kinds import StoryStep, kind_named
 from capray.scenario.former_defaults import (
     DEFAULTS_REVISION,
@@ -33,6 +33,7 @@ from capray.scenario.stories.steps import (
     fault_step,
     format_step_line,
     read_steps,
+    show_time,
     validate_recovery_steps,
 )
 from capray.scenario.toml_format import read_toml, with_matrix_units
@@ -49,6 +50,7 @@ OWN = (
     "claim",
     "variants",
     "helps",
+    "opens_at",
     "defaults_revision",
 )
 AFTER_US = 1_000_000  # A story without load ends this long after its last step.
@@ -72,6 +74,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     `setup` is the scenario as plain TOML data, without the steps. `expect` has assertions about the
     whole trial, and `variants` has named sets of changes to the story's fields. `claim` is a
     property from `capray search` that must also hold, and saved counterexamples set it.
+    `opens_at_us` is the time at which the player saved the story and shows it again, or 0.
     `defaults_revision` selects the defaults that capray had when it saved the story.
     """
 
@@ -84,6 +87,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     seed: int = 0
     variants: Mapping[str, Mapping[str, Any]] = {}
     claim: str = ""
+    opens_at_us: int = 0
     defaults_revision: int = DEFAULTS_REVISION
 
     @property
@@ -323,6 +327,7 @@ def story_from_dict(raw: Mapping[str, Any]) -> Story:
         steps=read_steps(steps),
         expect=tuple(map(current_condition, typed.expect)),
         claim=CLAIMS.get(typed.claim) or current_condition(typed.claim),
+        opens_at_us=duration_us(raw.get("opens_at", "0"), "opens_at"),
     )
     _check_fields(setup)
     _check_names(story)
@@ -432,6 +437,7 @@ def story_toml(story: Story, lines: Sequence[str] = ()) -> str:
     plain = {name: value for name, value in story.setup.items() if not isinstance(value, dict)}
     tables = {name: value for name, value in story.setup.items() if isinstance(value, dict)}
     script = {"steps": steps, "expect": list(story.expect), "claim": story.claim}
+    script["opens_at"] = show_time(story.opens_at_us) if story.opens_at_us else ""
     first = {"source": story.source, "story": story.story}
     order = {**first, **plain, "names": list(story.names), "seed": story.seed, **script, **tables}
     order["variants"] = story.variants

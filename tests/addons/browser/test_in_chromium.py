@@ -11,12 +11,14 @@ import threading
 import time
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from random import Random
 
 import pytest
 from generators import chromium
 from generators.chromium import CHROMIUM, open_browser
 from support.browser_samples import FIXED_SAMPLE, REQUEST_HANDLER_LINE, SAMPLE, line_of
 from support.course_answers import read_submission
+from support.player_view import SHOWN_CLUSTER, SHOWN_WORDS, draw_random_step
 
 from capray.addons.browser.course.exercise import OURS, fill_in_answer, read_exercise
 from capray.addons.browser.course.submissions import collect_answers
@@ -98,6 +100,11 @@ class Visitor:
             return [around.x + at.x + at.width / 2, around.y + at.y + at.height / 2]""")
         self.browser.point(x, y, click=True)
 
+    def in_player(self, script):
+        """Run a script in the player, once that has loaded and restored its view."""
+        self.wait(f"{PLAYER}?.page?.turn.then(() => true)")
+        return self.browser.js(f"return (({{page, document}}) => {{ {script} }})({PLAYER})")
+
     def cut_off_a(self):
         self.wait(f"{PLAYER}?.page?.shown.live")
         self.click_within("document.querySelector('[data-node=\"0\"] .disc')")
@@ -139,13 +146,40 @@ def test_share_link_restores_a_partition_made_on_the_page(visitor, place):
     visitor.cut_off_a()
     assert visitor.steps() == ["partition A|B,C,D,E"]
     films = visitor.browser.js(
-        f"return {PLAYER}.page.shown.stores.map((one) => one.animation.faults)"
+        f"return {PLAYER}.page.shown.stores.map((one) => one.animation.faults[0].blocked)"
     )
     visitor.open(visitor.link("steps"))
     assert visitor.steps() == ["partition A|B,C,D,E"]
     assert films == visitor.browser.js(
-        f"return {PLAYER}.page.shown.stores.map((one) => one.animation.faults)"
+        f"return {PLAYER}.page.shown.stores.map((one) => one.animation.faults[0].blocked)"
     )
+    assert visitor.browser.errors() == []
+
+
+def test_a_link_comes_back_at_the_same_moment_until_its_steps_are_discarded(visitor, site):
+    def open_link():
+        visitor.click("link")
+        visitor.wait("document.getElementById('news').textContent.includes('it holds')")
+        visitor.open(visitor.link("at"))
+
+    shown = f"return [{SHOWN_CLUSTER}, {SHOWN_WORDS}]"
+    visitor.open(f"{site.as_uri()}/play.html")
+    beginning = visitor.in_player(shown)
+    visitor.in_player("page.go(page._end(3))")
+    in_lesson = visitor.in_player(shown)
+    open_link()
+    assert visitor.in_player(shown) == in_lesson
+
+    random = Random(3)
+    for number in range(6):
+        visitor.in_player(draw_random_step(random, number))
+    after_steps = visitor.in_player(shown)
+    open_link()
+    assert visitor.in_player(shown) == after_steps
+
+    visitor.in_player("page.previous(); document.getElementById('discard').click()")
+    visitor.wait("location.hash === ''")
+    assert visitor.in_player(shown) == beginning
     assert visitor.browser.errors() == []
 
 

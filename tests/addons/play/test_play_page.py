@@ -4,10 +4,12 @@ keyboard, on a phone."""
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from random import Random
 from threading import Thread
 
 import pytest
 from generators.chromium import CHROMIUM, Browser, open_browser
+from support.player_view import SHOWN_CLUSTER, SHOWN_WORDS, draw_random_step
 
 from capray.addons.play.animation.player_session import PlayerSession
 from capray.addons.play.animation.select_compared_policies import (
@@ -98,6 +100,29 @@ def act(browser: Browser, *steps: str) -> None:
 def reloaded(browser: Browser) -> None:
     """Wait for the page that replaces the one marked `old`, and for the steps that it recalls."""
     browser.until("return !globalThis.old && globalThis.page?.turn.then(() => true)")
+
+
+def reload(browser: Browser) -> None:
+    """Reload the page as soon as it has kept its view."""
+    browser.until("return !page.keeping")
+    browser.js("globalThis.old = true; location.reload()")
+    reloaded(browser)
+
+
+def download(browser: Browser, button_id: str, file: Path) -> Path:
+    """Press a button that saves a file, and write the download to `file`."""
+    text = browser.js(f"""return new Promise((done) => {{
+        HTMLAnchorElement.prototype.click = () => {{}};
+        URL.createObjectURL = (blob) => {{ done(blob.text()); return ''; }};
+        document.getElementById({button_id!r}).click();
+    }})""")
+    file.write_text(text, encoding="utf-8")
+    return file
+
+
+def open_player(browser: Browser, url: str) -> None:
+    browser.open(url)
+    reloaded(browser)
 
 
 def came(browser: Browser) -> list[str]:
@@ -609,8 +634,7 @@ def test_steps_survive_a_reload_and_are_discarded_only_after_a_question(
     mine = ["partition A|B,C", "write seat = cleo at A"]
     act(browser, *mine)
     told = came(browser)
-    browser.js("globalThis.old = true; location.reload()")
-    reloaded(browser)
+    reload(browser)
     assert browser.js(LINES) == mine
     assert came(browser) == told
     button(browser, "Start over")
@@ -624,13 +648,100 @@ def test_steps_survive_a_reload_and_are_discarded_only_after_a_question(
     assert not browser.errors()
 
 
+@pytest.mark.parametrize(
+    ("policies", "overrides"), [([], {}), (["redis"], {"nodes": 5})], ids=["lesson", "no story"]
+)
+def test_random_steps_come_back_at_the_same_moment(
+    browser: Browser, tmp_path: Path, policies: list[str], overrides: dict[str, int]
+) -> None:
+    """Each round continues from the story that the previous round saved."""
+    random = Random(3)
+    with serving(build_session_from_file(None, policies, [], overrides)) as server:
+        open_player(browser, server.url)
+        for first in range(0, 12, 3):
+            for number in range(first, first + 3):
+                browser.js(draw_random_step(random, number))
+            cluster, words = browser.js(f"return [{SHOWN_CLUSTER}, {SHOWN_WORDS}]")
+            assert not browser.errors(), browser.js(
+                "return document.querySelector('#note').innerText"
+            )
+
+            reload(browser)
+            assert browser.js(f"return [{SHOWN_CLUSTER}, {SHOWN_WORDS}]") == [cluster, words]
+            page = download(browser, "save-page", tmp_path / f"{first}.html")
+            story = download(browser, "save-story", tmp_path / f"{first}.toml")
+
+            open_player(browser, page.as_uri())
+            assert browser.js(f"return {SHOWN_CLUSTER}") == cluster
+            server.session = build_session_from_file(story, [], [], {})
+            open_player(browser, server.url)
+            assert browser.js(f"return {SHOWN_CLUSTER}") == cluster
+    assert not browser.errors()
+
+
+def test_a_saved_split_brain_opens_and_ends_with_two_leaders(
+    browser: Browser, tmp_path: Path
+) -> None:
+    leaders = "return [page.at, page.shown.stores[0].animation.looks.filter((looks) => looks.findLast(([at]) => at <= page.at)[3] === 'leader').length]"
+    with serving(build_session_from_file(None, ["redis"], [], {"nodes": 5})) as server:
+        open_player(browser, server.url)
+        browser.js("page.hurry(); return page.act('partition A|rest').then(() => page.stop())")
+        browser.js("return page._goOn().then(() => page.go(53e6))")
+        assert browser.js(leaders) == [53_000_000, 2]
+        page = download(browser, "save-page", tmp_path / "story.html")
+    open_player(browser, page.as_uri())
+    assert browser.js(leaders) == [53_000_000, 2]
+    browser.js("page.go(page._end(0))")
+    assert browser.js(leaders)[1] == 2
+
+
+def test_a_reload_keeps_the_step_of_the_lesson(browser: Browser, tmp_path: Path) -> None:
+    file = tmp_path / "lesson.html"
+    file.write_text(render_player_page(build_session_from_file(None, [], [], {}).show()))
+    open_player(browser, file.as_uri())
+    browser.js("page.go(page._end(3))")
+    shown = browser.js(f"return [{SHOWN_CLUSTER}, {SHOWN_WORDS}]")
+    reload(browser)
+    assert browser.js("return [page.step, page.told]") == [3, True]
+    assert browser.js(f"return [{SHOWN_CLUSTER}, {SHOWN_WORDS}]") == shown
+
+
+def test_no_write_is_said_to_stand_while_the_copies_differ(
+    browser: Browser, tmp_path: Path
+) -> None:
+    steps = "1s partition A|B,C\n2s write x = ann at A\n3s write x = bob at A"
+    session = build_session_from_dict({"policy": "crdt", "nodes": 3, "steps": steps})
+    (tmp_path / "page.html").write_text(render_player_page(session.show()), encoding="utf-8")
+    open_player(browser, (tmp_path / "page.html").as_uri())
+    browser.js("page.go(page._end(2))")
+    assert browser.js(
+        "return [...document.querySelectorAll('.moral p')].map((p) => p.textContent)"
+    ) == [
+        f"write {value} at A was answered ok, but the copies do not agree yet."
+        for value in ("ann", "bob")
+    ]
+
+
+@pytest.mark.parametrize("value", ["007", "9" * 23])
+def test_digits_that_are_no_plain_number_are_written_as_text(
+    browser: Browser, server: Server, value: str
+) -> None:
+    open_player(browser, server.url)
+    click(browser, NODE.format(0, 0))
+    browser.js(f"document.querySelector('[aria-label=value]').value = {value!r}")
+    button(browser, "Write")
+    settled(browser, 1)
+    assert browser.js("return page.shown.stores[0].animation.asked[0].value") == value
+    note = browser.js("return document.querySelector('#note').textContent")
+    assert note.startswith("Your step replaces the rest of the story.")
+
+
 def test_steps_are_not_recalled_for_another_cluster_at_the_same_address(browser: Browser) -> None:
     with serving(build_session_from_file(None, ["abd"], [], {"nodes": 3})) as server:
         browser.open(server.url)
         act(browser, "write x = 1 at A")
         server.session = build_session_from_file(None, ["abd"], [], {"nodes": 2})
-        browser.js("globalThis.old = true; location.reload()")
-        reloaded(browser)
+        reload(browser)
         assert browser.js(LINES) == []
 
 

@@ -27,14 +27,24 @@ export async function unpacked(text) {
 
 export const address = () => new URLSearchParams(location.hash.slice(1));
 
+/** Return the player's view that the parameters `words` and the unpacked text `steps` describe, or
+ * null if they describe none. */
+export function viewIn(words, steps) {
+  const time = (name) => (/^\d{1,15}$/.test(words.get(name)) ? Number(words.get(name)) : null);
+  const at = time("at");
+  return steps || at !== null ? {steps: steps?.split("\n") ?? null, at: at ?? 0, since: time("since")} : null;
+}
+
 let keeping = Promise.resolve();
 
-/** Replace the URL fragment with the parameters in `words` and the compressed `texts`. Texts that
- * are null are left out. */
-export function keep(words, texts) {
+/** Replace the URL fragment with the parameters in `words`, the compressed `texts` and the player's
+ * `view`. Values that are null are left out. */
+export function keep(words, texts, view) {
+  const {steps = null, at = null, since = null} = view ?? {};
   keeping = keeping.then(async () => {
     const all = new URLSearchParams(words);
-    for (const [name, text] of Object.entries(texts)) if (text !== null) all.set(name, await packed(text));
+    for (const [name, time] of Object.entries({at, since})) if (time !== null) all.set(name, time);
+    for (const [name, text] of Object.entries({...texts, steps: steps?.join("\n") ?? null})) if (text !== null) all.set(name, await packed(text));
     if (String(all) !== String(address())) history.replaceState(null, "", `#${all}`);
   }).catch(() => {}); // A browser may reject URL changes that are too frequent.
   return keeping;

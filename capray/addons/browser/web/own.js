@@ -2,7 +2,7 @@
 // cluster that runs it. The URL holds the code and the user's steps, and the browser keeps a draft
 // of each exercise. Code that comes from a link runs only after a click.
 
-import {NOT_WHOLE, address, copyLink, keep, unpacked} from "./address.js";
+import {NOT_WHOLE, address, copyLink, keep, unpacked, viewIn} from "./address.js";
 import {Carrier, slipOf} from "./carrier.js";
 import {draftOf, saveDraft, store, stored} from "./drafts.js";
 import {Editor} from "./editor.js";
@@ -31,7 +31,10 @@ class Own {
     $("earlier").addEventListener("click", () => this.replaceCode(this._earlierCode()));
     $("student").addEventListener("input", () => { store("student", {name: $("student").value}); this.keep(); });
     $("stop").addEventListener("click", () => this.carrier.stop(""));
-    $("link").addEventListener("click", async () => this.tell(await copyLink("your code and your clicks")));
+    $("link").addEventListener("click", async () => {
+      this.keep();
+      this.tell(await copyLink("your code and your clicks"));
+    });
   }
 
   tell(text, kind = "") {
@@ -51,7 +54,7 @@ class Own {
     $("student").value = (code === null ? stored("student").name : words.get("name")) ?? "";
     this._showDrafts();
     this.told = told ?? "";
-    this.player.steps = steps?.split("\n") ?? null;
+    this.player.firstView = viewIn(words, steps);
     $("nodes").value = words.get("nodes") ?? 3;
     this.isTheirs = code !== null || Boolean(draft.unread);
     if (this.isTheirs) $("viewer").textContent = THEIRS;
@@ -156,8 +159,8 @@ class Own {
   /** Run the editor's code with the current steps, and report whether it passes the last
    * counterexample. */
   async run() {
-    const {steps} = this.player;
-    if (steps || !this.told) return this.player.load(this.cast, steps);
+    const {view} = this.player;
+    if (view?.steps || !this.told) return this.player.load(this.cast, view);
     const {slip, claims, says} = await this._look("/check", {checks: [this.told]});
     if (slip) return slip;
     if (says) return this.tell(`The same steps break it. ${says}.`, "broken");
@@ -197,7 +200,8 @@ class Own {
     if (answer.status !== 200) return {slip: slipOf(answer)};
     const outcome = JSON.parse(answer.body);
     this.told = outcome.told || this.told;
-    const slip = await this.player.load(this.cast, outcome.told ? null : this.player.steps);
+    const {view} = this.player;
+    const slip = await this.player.load(this.cast, outcome.told || !view?.steps ? null : view);
     if (!slip && outcome.told) {
       // On narrow screens, the cluster is below the editor.
       $("news").scrollIntoView({behavior: "smooth"});
@@ -217,7 +221,7 @@ class Own {
     const {code, told, nodes} = this.cast, {name} = this.task;
     const student = this.task.checks.length && $("student").value.trim();
     const words = {...(name && {do: name}), ...(student && {name: student}), ...(nodes !== 3 && {nodes})};
-    return keep(words, {code: code === this.task.code ? null : code, told: told || null, steps: this.player.steps?.join("\n") ?? null});
+    return keep(words, {code: code === this.task.code ? null : code, told: told || null}, this.player.view);
   }
 }
 

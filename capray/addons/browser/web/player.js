@@ -10,11 +10,11 @@ const STEP_MS = 1_500; // The time to read each step during automatic playback.
 const pause = (ms) => new Promise((go) => { setTimeout(go, ms); });
 
 export class Player {
-  /** `moved` is called whenever the displayed steps have changed. */
+  /** `moved` is called whenever the displayed steps or their time may have changed. */
   constructor(carrier, moved) {
     Object.assign(this, {carrier, moved});
     this.empty = JSON.parse($("player").textContent);
-    this.steps = null; // The user's steps, or null for the story's original steps.
+    this.firstView = null; // The view that applies until the player has loaded.
     this.failed = () => {};
     this.answered = () => {};
   }
@@ -27,25 +27,29 @@ export class Player {
     return `<!doctype html>\n${page.documentElement.outerHTML}`;
   }
 
-  /** Request and show the animations of the databases in `cast`. If `steps` is null, the story's own
-   * steps are used. Resolves to an error, or to null on success. */
-  async load(cast, steps = null) {
-    const answer = await this.ask("/stage", cast, {steps});
+  /** The steps and the time that the player shows, or null for the beginning of the story. */
+  get view() {
+    return this.page ? this.page.view : this.firstView;
+  }
+
+  /** Request and show the animations of the databases in `cast`, with the steps and the time of
+   * `view`. Resolves to an error, or to null on success. */
+  async load(cast, view = null) {
+    const answer = await this.ask("/stage", cast, {steps: view?.steps ?? null});
     if (answer.status !== 200) return slipOf(answer);
-    await this.show(cast, answer.body, steps);
+    await this.show(cast, answer.body, view);
     return null;
   }
 
   /** Show animations that are already recorded, and resolve when the player is ready. */
-  async show(cast, animations, steps = null) {
+  async show(cast, animations, view = null) {
     const frame = Object.assign(document.createElement("iframe"), {id: "frame", title: "The machines", srcdoc: this._page(animations)});
     frame.carry = (path, {body}) => this._carry(cast, path, body);
-    frame.addEventListener("load", () => { // This also fires when the user starts over.
-      this.steps = steps;
-      this.moved();
-    });
+    frame.memory = {recall: () => view, keep: () => this.moved(), startOver: () => this.load(cast)};
+    this.firstView = view;
     $("viewer").replaceChildren(frame);
     while (frame.isConnected && !frame.contentWindow.page?.shown) await pause(20);
+    this.moved();
   }
 
   /** Play the story step by step, until it ends or the user clicks or presses a key. */
@@ -80,12 +84,7 @@ export class Player {
       if (answer.status === 422) this.failed(slip);
       return new Response(slip.says, {status: 400});
     }
-    if (path === "/page") return new Response(this._page(JSON.stringify({...JSON.parse(answer.body), live: false})));
-    const {steps} = JSON.parse(question);
-    if (path === "/films" && String(steps) !== String(this.steps)) {
-      this.steps = steps;
-      this.moved();
-    }
-    return new Response(answer.body);
+    if (path !== "/page") return new Response(answer.body);
+    return new Response(this._page(JSON.stringify({...JSON.parse(answer.body), live: false, opens_at: JSON.parse(question).at})));
   }
 }

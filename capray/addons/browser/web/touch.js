@@ -1,7 +1,8 @@
 // The script of play.html, on which the user chooses an incident, up to two databases and a cluster
-// size. The URL holds these choices, named like the options of `capray play`, and the user's steps.
+// size. The URL holds these choices, named like the options of `capray play`, and the user's steps
+// with their time.
 
-import {NOT_WHOLE, address, copyLink, keep, unpacked} from "./address.js";
+import {NOT_WHOLE, address, copyLink, keep, unpacked, viewIn} from "./address.js";
 import {Carrier} from "./carrier.js";
 import {$, Player} from "./player.js";
 
@@ -13,10 +14,12 @@ class Touch {
     this.carrier = new Carrier((news) => this.tell(news));
     this.player = new Player(this.carrier, () => this.keep());
     this.words = address();
-    this.words.delete("steps");
+    for (const name of ["steps", "at", "since"]) this.words.delete(name);
+    this.shownWords = this.words; // The choices of the player that is shown, while others may be loading.
     for (const id of ["story", "first", "second", "nodes"]) $(id).addEventListener("change", () => this.choose(id));
     $("cluster").addEventListener("submit", (event) => event.preventDefault());
     $("link").addEventListener("click", async () => {
+      this.keep();
       const said = await copyLink("these databases and your clicks");
       this.tell(said);
       setTimeout(() => $("news").textContent === said && this.tell(""), SAID_MS);
@@ -43,17 +46,19 @@ class Touch {
   async open() {
     this.carrier.start();
     const steps = await unpacked(address().get("steps")).catch(() => undefined);
-    await this.load(steps?.split("\n") ?? null);
+    await this.load(viewIn(address(), steps));
     if (steps === undefined) this.tell(`${NOT_WHOLE}. Its clicks are left out`, true);
   }
 
-  async load(steps) {
-    const {cast} = this;
+  async load(view) {
+    const {cast, words} = this;
     this._form(cast);
-    if (!steps && ["", `story=${LESSON}`].includes(String(this.words))) return this.player.show(cast, $("first-films").textContent);
-    const slip = await this.player.load(cast, steps);
+    const isRecorded = !view?.steps && ["", `story=${LESSON}`].includes(String(words));
+    const slip = await (isRecorded ? this.player.show(cast, $("first-films").textContent, view) : this.player.load(cast, view));
+    if (!slip) this.shownWords = words;
+    if (this.player.page) this.keep();
     if (slip && !this.player.page) $("viewer").textContent = "Choose something else above.";
-    return this.tell(slip?.says ?? "", Boolean(slip));
+    if (!isRecorded) this.tell(slip?.says ?? "", Boolean(slip));
   }
 
   _form({story, policy, nodes = 3}) {
@@ -75,7 +80,7 @@ class Touch {
   }
 
   keep() {
-    return keep(this.words, {steps: this.player.steps?.join("\n") ?? null});
+    return keep(this.shownWords, {}, this.player.view);
   }
 }
 

@@ -26,8 +26,9 @@ from capray.scenario.stories.story import AFTER_US, Story, step_request, story_t
 from capray.scenario.workload import override_workload
 from capray.simulation.trial import simulate
 
-AHEAD_US = 20_000_000  # An animation is recorded for at least this long after its last step.
+AHEAD_US = 20_000_000  # An animation is recorded this long beyond its last step and shown time.
 MOST_STEPS = 500
+RUN_COMMAND = "capray run story.toml --all"  # Without --all, the command prints no digest.
 
 
 class Store(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,7 +90,8 @@ class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
 
     `counts` is true if written values must be integers. `answers` lists the operations other than
     reads and writes that all databases support, and `levels` lists their common consistency levels.
-    `live` is true if the page can request new animations.
+    `live` is true if the page can request new animations. `opens_at` is the time at which the page
+    or its story was saved, or 0 if the page opens at its beginning.
     """
 
     title: str
@@ -99,6 +101,7 @@ class PlayerData(msgspec.Struct, frozen=True, kw_only=True):
     stores: list[dict[str, Any]]
     until: int
     longest: int
+    opens_at: int = 0
     live: bool = False
     counts: bool = False
     answers: list[str] = []
@@ -131,20 +134,22 @@ class PlayerSession:
         # The causes of the failures under the original steps, if the caller has computed them.
         self.turns: list[FailureCause] = []
 
-    def show(self, lines: Sequence[str] | None = None, until: int = 0) -> PlayerData:
-        """Record an animation of each database for the steps in `lines`, at least up to time
-        `until`.
+    def show(self, lines: Sequence[str] | None = None, until: int = 0, at: int = 0) -> PlayerData:
+        """Record an animation of each database for the steps in `lines`.
 
-        If `lines` is None, the session's original steps are used. Raise InputError for invalid
-        steps.
+        The animations last at least until the time `until`, and well beyond the time `at` that a
+        page shows. If `lines` is None, the session's original steps are used. Raise InputError for
+        invalid steps.
         """
         opening, scenes = parse_scenes(self.lines if lines is None else lines)
+        is_original = scenes == parse_scenes(self.lines)[1]
+        opens_at = self.stores[0].story.opens_at_us if is_original else 0
         last = scenes[-1].at if scenes else 0
-        if not 0 <= until <= last + LONGEST_US:
-            raise invalid_value(
-                "until", until, f"at most {show_us(LONGEST_US)} after the last step"
-            )
-        until = max(until, last + AHEAD_US)
+        for field, time in (("until", until), ("at", at), ("opens_at", opens_at)):
+            if not 0 <= time <= last + LONGEST_US:
+                accepts = f"at most {show_us(LONGEST_US)} after the last step"
+                raise invalid_value(field, time, accepts)
+        until = max(until, min(max(last, at, opens_at) + AHEAD_US, last + LONGEST_US))
         stories = [with_steps(store.story, scenes) for store in self.stores]
         animations = [
             self._record_animation(number, story, until) for number, story in enumerate(stories)
@@ -166,10 +171,11 @@ class PlayerSession:
             ],
             until=until,
             longest=last + LONGEST_US,
+            opens_at=opens_at,
             counts=any(store.counts() for store in self.stores),
             answers=_common([store.extra_operations() for store in self.stores]),
             levels=_common([store.levels() for store in self.stores]),
-            turns=self.turns if scenes == parse_scenes(self.lines)[1] else [],
+            turns=self.turns if is_original else [],
         )
 
     def _title(self, scenes: Sequence[Scene]) -> str:
@@ -199,9 +205,9 @@ class PlayerSession:
         self.recorders[number] = recorder
         return animation
 
-    def save(self, lines: Sequence[str], until: int = 0) -> ExportedStory:
-        """Export the steps in `lines` as a story file that runs at least up to time `until`. Raise
-        InputError for invalid steps.
+    def save(self, lines: Sequence[str], at: int = 0) -> ExportedStory:
+        """Export the steps in `lines` as a story file, which runs at least up to the time `at` and
+        which the player opens at that time. Raise InputError for invalid steps.
         """
         opening, scenes = parse_scenes(lines)
         variants, changed = self.variants, (opening, scenes) != parse_scenes(self.lines)
@@ -212,7 +218,7 @@ class PlayerSession:
                 for name, fields in variants.items()
             }
         last = scenes[-1].at if scenes else 0
-        lasts = {"duration": show_time(until)} if until > last + AFTER_US else {}
+        lasts = {"duration": show_time(at)} if at > last + AFTER_US else {}
         stories = [with_steps(store.story, scenes, lasts) for store in self.stores]
         first, *others = stories
         variants = {
@@ -223,11 +229,12 @@ class PlayerSession:
         }
         lines = [format_step_line(step) for step in first.steps]
         scenes = [msgspec.structs.replace(scene, line=line) for scene, line in zip(scenes, lines)]
-        exported = msgspec.structs.replace(first, variants=variants)
+        opens_at = 0 if scenes and at < scenes[0].at else at
+        exported = msgspec.structs.replace(first, variants=variants, opens_at_us=opens_at)
         if changed:
             exported = msgspec.structs.replace(exported, expect=(), story=self._title(scenes))
-        beside = [f"capray run story.toml --variant {name}" for name in self.variants]
-        commands = ["capray run story.toml", *beside]
+        beside = [f"{RUN_COMMAND} --variant {name}" for name in self.variants]
+        commands = [RUN_COMMAND, *beside]
         return ExportedStory(
             toml=story_toml(exported, format_scene_lines(opening, scenes)),
             digests={
@@ -258,7 +265,10 @@ def with_steps(story: Story, scenes: Sequence[Scene], overrides: Mapping[str, An
     steps = read_steps([scene.line for scene in scenes])
     if story.scenario().keeps_logs:
         steps = tuple(map(_for_a_log, steps))
-    changed = msgspec.structs.replace(story, steps=steps, setup={**story.setup, **overrides})
+    setup = dict(story.setup)
+    if steps != story.steps and steps and steps[-1].at_us >= story.scenario().duration_us:
+        setup.pop("duration", None)  # The new steps continue beyond the story's end.
+    changed = msgspec.structs.replace(story, steps=steps, setup={**setup, **overrides})
     if changed.asks_load() and not story.asks_load():
         no_workload = override_workload(changed.setup.get("workload", {}), {"rate": 0})
         return msgspec.structs.replace(changed, setup={**changed.setup, "workload": no_workload})

@@ -169,15 +169,16 @@ def _shared_locks(record: Record) -> Iterator[ConsistencyViolation]:
 def _find_violations(
     record: Record, anomalies: TrialAnomalies, gone: Mapping[int, int]
 ) -> Iterator[ConsistencyViolation]:
-    """Yield the trial's consistency violations, with the most severe kind first."""
+    """Yield the trial's consistency violations, with the most severe kind first.
+
+    Each time at which writes were lost gives one violation with their count so far, latest first.
+    """
     broken = anomalies.judged.broken
-    if anomalies.lost:
-        since = min(gone.get(i, record.end) for i in anomalies.lost)
-        yield ConsistencyViolation(
-            since,
-            f"no: {len(anomalies.lost)} lost",
-            f"{_format_count(len(anomalies.lost), 'write')} {LOST}",
-        )
+    losses = sorted(gone.get(i, record.end) for i in anomalies.lost)
+    lost_by = {at: count for count, at in enumerate(losses, 1)}
+    for at, count in reversed(lost_by.items()):
+        description = f"{_format_count(count, 'write')} {LOST}"
+        yield ConsistencyViolation(at, f"no: {count} lost", description)
     if anomalies.unread:
         description = f"{_format_count(len(anomalies.unread), 'update')} lost to others"
         yield ConsistencyViolation(_first_answer(record, anomalies.unread), "no", description)
@@ -235,8 +236,8 @@ def _running_verdict(
     """
 
     def so_far(at: int) -> tuple[str, str]:
-        if known := [event.short for event in faults if event.at <= at]:
-            return known[0], NO
+        if known := next((event for event in faults if event.at <= at), None):
+            return known.short, NO
         if any(event.at <= at and (event.until is None or at < event.until) for event in doubts):
             return NO_REQUESTS_YET.lower(), OPEN
         return ("not known", OPEN) if unknown and not faults else ("yes", YES)

@@ -89,13 +89,13 @@ export function settled(shown, stretches, at, end) {
 }
 
 /** Return the virtual time after playing from `at` for `seconds` of screen time. `hurry` multiplies
- * the speed, except in slow motion.
+ * the speed.
  * @param {Stretch[]} stretches @param {number} at @param {number} seconds */
 export function later(stretches, at, seconds, hurry = 1) {
   let i = stretches.findIndex((one) => at < one.to);
   while (seconds > 0) {
     const {to, pace} = stretches[i];
-    const speed = pace >= SECOND ? pace * hurry : pace;
+    const speed = pace * hurry;
     if (at + speed * seconds <= to) return at + speed * seconds;
     seconds -= (to - at) / speed;
     at = to;

@@ -98,8 +98,8 @@ export class Figures {
     this._say("alike", differ ? (PHONE.matches ? "no" : `no: ${values}`) : said.length ? "yes" : "–");
   }
 
-  /** Show the metrics at time `at`. If the story has `ended`, show its final verdict. */
-  show(at, ended) {
+  /** Show the metrics at time `at`. */
+  show(at) {
     const {total, sides} = served(this.animation, at);
     this.element.classList.toggle("empty", !total.all);
     this._say("answered", total.all ? `${total.ok} of ${total.all}` : "–", total.failed ? "bad" : "");
@@ -108,8 +108,8 @@ export class Figures {
     this._say("stale", total.reads ? `${total.stale} of ${total.reads}${PHONE.matches ? "" : ` read${total.reads === 1 ? "" : "s"}`}` : "–", total.stale ? "stale" : "");
     this._alike(at);
     const {broken} = this.animation.judged, {figure} = this.animation.verdict;
-    const [, said, truth] = figure[ended ? figure.length - 1 : newest(figure, at)];
-    const over = truth === "no" && broken && (ended || broken.at <= at);
+    const [, said, truth] = figure[newest(figure, at)];
+    const over = truth === "no" && broken && broken.at <= at;
     this._say("one", total.all ? said : "–", total.all && truth !== "yes" ? "stale" : "");
     if (!over && this.rows.one.querySelector("button")) this.rows.one.textContent = said;
     if (over && !this.rows.one.querySelector("button")) {

@@ -11,8 +11,9 @@ const LOCK = "door", COUNTER = "likes"; // The keys for the menu's locks and inc
 const KEY = /^[^\s#"=]+$/; // The keys that a step can name.
 const NAMES = ["ann", "bob", "cleo", "dan", "eva", "finn", "gina", "hugo", "ida", "jack", "kim", "leo"];
 
-/** Format a value for a story step, in quotes unless it is an integer or a single word. */
-const written = (text) => /^(-?\d+|[^\W\d][\w-]*)$/u.test(text) ? text : JSON.stringify(text);
+/** Format a value for a story step, in quotes unless it is a single word, or an integer that
+ * JavaScript would show again with the same digits. */
+const written = (text) => /^(0|-?[1-9]\d{0,14}|[^\W\d][\w-]*)$/u.test(text) ? text : JSON.stringify(text);
 
 /** Return the label of the step that heals the network partition `cut`, or all of them for "". */
 const healing = (cut) => (cut ? `Heal the cut ${cut.replaceAll("|", " | ")}` : "Heal the network");

@@ -9,12 +9,13 @@ import {banner} from "./banner.js";
 import {Hands, fresh, isForPage} from "./hands.js";
 import {Accounts} from "./money.js";
 import {bothTold, mended, outcome, reason} from "./outcome.js";
-import {Memory, Server} from "./server.js";
+import {Memory, Server, linesOf} from "./server.js";
 
 /** Return the element with this ID. @param {string} id @returns {any} */
 const $ = (id) => document.getElementById(id);
 const FAST = 10;
-const AHEAD = 20 * SECOND; // Animations are requested this far ahead of the current time.
+const AHEAD = 20 * SECOND; // The server records this far beyond the time that the page names.
+const KEEP_MS = 400; // Browsers limit how often a page may change its history entry.
 const SLIDER_KEYS = {ArrowLeft: -SECOND, ArrowDown: -SECOND, ArrowRight: SECOND, ArrowUp: SECOND};
 const IS_FRAMED = globalThis.top !== globalThis.self;
 const TOLD_NEXT = /\s*[^.]*:$/; // Matches a remark's closing lead-in, such as "She is told:".
@@ -32,12 +33,14 @@ class Page {
     $("stores").style.setProperty("--count", shown.stores.length);
     this.key = shown.keys[0];
     this.load(shown);
-    this.at = this.furthest = this.told ? shown.scenes[0].at - 1 : SECOND;
+    this.at = this.furthest = shown.opens_at || (this.told ? shown.scenes[0].at - 1 : SECOND);
+    this.firstView = JSON.stringify(this._describeView());
+    // An enclosing page keeps the view in its own address.
+    this.memory = /** @type {any} */ (globalThis.frameElement)?.memory ?? new Memory(shown);
+    this.recalled = this.memory.recall();
     this._buttons();
     if (shown.live) this.hands = new Hands(this, (words) => this.act(words));
     this.draw();
-    // An enclosing page keeps the visitor's steps in its own address.
-    if (shown.live && !IS_FRAMED) this.memory = new Memory(shown);
     this._inTurn(() => this._resume());
   }
 
@@ -66,6 +69,40 @@ class Page {
     });
   }
 
+  // ---- The view, which a reload and a link restore -----------------------------------------------
+  /** The steps and the time that are shown, or null if the page opens with them anyway.
+   * @returns {import("./types.js").View | null} */
+  get view() {
+    const view = this.recalled ?? this._describeView();
+    return JSON.stringify(view) === this.firstView ? null : view;
+  }
+
+  _describeView() {
+    return {steps: this.hasActed ? linesOf(this.shown) : null, at: Math.floor(this.at), since: this.told ? null : Math.floor(this.since)};
+  }
+
+  _keepViewSoon() {
+    this.keeping ??= setTimeout(() => {
+      this.keeping = null;
+      this.memory.keep(this.view);
+    }, KEEP_MS);
+  }
+
+  /** Show the view that the page had before a reload, or that came with a link. */
+  async _resume() {
+    if (!this.recalled) return;
+    const {steps, at, since} = this.recalled, first = this.shown;
+    const isRecorded = !first.live || (!steps && at <= first.until - AHEAD / 2);
+    const shown = isRecorded ? first : await this.server.animations(steps ?? linesOf(first), at);
+    this.recalled = null;
+    if (!shown) return;
+    this.hasActed = steps !== null;
+    this.told = since === null && shown.scenes.length > 0;
+    this.since = since ?? 0;
+    this.load(shown);
+    this.go(at);
+  }
+
   // ---- Playback ---------------------------------------------------------------------------------
   /** The index of the current scene, or -1 before the first. */
   get step() {
@@ -84,12 +121,18 @@ class Page {
   _end(step) {
     const {scenes} = this.shown, scene = scenes[step];
     if (!scene) return scenes[0].at - 1;
-    // Its replication is still to be shown.
-    const isLastWrite = step === scenes.length - 1 && !["read", "poll"].includes(scene.do);
-    const last = this._last(step);
-    if (isLastWrite) return last;
+    const isFinal = step === scenes.length - 1, last = this._last(step);
+    // The replication of a final write is still to be shown.
+    if (isFinal && !["read", "poll"].includes(scene.do)) return Math.max(last, this._conclusion());
     const turns = this.shown.stores.map(({animation}) => takeover(animation, scene.at, last)?.[0] ?? 0);
-    return Math.max(settled(this.shown, this.stretches, scene.at, last), ...turns);
+    return Math.max(settled(this.shown, this.stretches, scene.at, last), ...turns, isFinal ? this._conclusion() : 0);
+  }
+
+  /** Return the earliest time at which the story may end. The moment at which it was saved has then
+   * come, and the verdicts of its closing lines have become true. */
+  _conclusion() {
+    const verdicts = this.shown.stores.flatMap(({animation}) => [animation.verdict.figure.at(-1)[0], animation.judged.broken?.at ?? 0]);
+    return Math.max(this.shown.opens_at, ...verdicts);
   }
 
   /** Play the next scene. After the last scene, hand control to the visitor. */
@@ -109,8 +152,8 @@ class Page {
   }
 
   startOver() {
-    this.memory?.forget();
-    location.reload();
+    clearTimeout(this.keeping ??= 0); // The view is never kept again, because `keeping` stays set.
+    this.memory.startOver();
   }
 
   /** Jump to the next event if `way` is 1, or to the previous event if it is -1. */
@@ -169,7 +212,7 @@ class Page {
     } else if (!this.asking) {
       this.asking = true;
       await this._inTurn(async () => {
-        const shown = await this.server.animations(this.shown, Math.min(until + AHEAD * (this.fast ? FAST : 1), longest));
+        const shown = await this.server.animations(linesOf(this.shown), Math.min(until + (this.fast ? FAST * AHEAD : 0), longest));
         if (shown) this.load(shown);
         else this.stop();
       });
@@ -195,29 +238,15 @@ class Page {
     const at = Math.max(Math.ceil(this.at / 1000) * 1000, kept.at(-1)?.at ?? 0);
     this.stop();
     const scenes = [...kept, {line: `${at}us ${words}`}];
-    const shown = await this.server.animations({opening: this.shown.opening, scenes}, at + AHEAD);
+    const shown = await this.server.animations(linesOf({...this.shown, scenes}), at);
     if (!shown) return;
-    if (gone && !this.told) this.note(`What you did later (${gone}) is gone: time was turned back`);
-    this._adopt(shown, this.told ? at : Math.min(this.since, at));
-    this.at = this.furthest = at;
-    this.play(Infinity);
-  }
-
-  /** Show the steps that the visitor made before the page was reloaded, with their effects. */
-  async _resume() {
-    const story = this.memory?.recall(), shown = story && await this.server.animations(story, 0);
-    if (!shown) return;
-    this._adopt(shown, story.since);
-    this.go(this._end(shown.scenes.length - 1));
-  }
-
-  /** Load and remember animations whose steps are the visitor's from time `since` on. */
-  _adopt(shown, since) {
-    this.since = since;
+    if (gone) this.note(this.told ? "Your step replaces the rest of the story. “Start over” brings it back" : `What you did later (${gone}) is gone: time was turned back`);
+    this.since = this.told ? at : Math.min(this.since, at);
     this.told = false;
     this.hasActed = true;
     this.load(shown);
-    this.memory?.keep(shown, since);
+    this.at = this.furthest = at;
+    this.play(Infinity);
   }
 
   /** Leave the author's story and hand control to the visitor. */
@@ -326,7 +355,7 @@ class Page {
       column.ring.show(this.at, before, this._opensWithValue() ? this._end(0) : this.at);
       column.people.show(this.at);
       column.accounts.show(animation, this.at);
-      column.figures.show(this.at, this.ended);
+      column.figures.show(this.at);
       this._doing(column, animation);
       this._moral(column, this.shown.stores[i]);
     });
@@ -339,6 +368,7 @@ class Page {
     $("heal").hidden = this.told || !(this.shown.live && this.isCut());
     $("stores").classList.toggle("cut", this.isCut());
     this._line();
+    this._keepViewSoon();
   }
 
   /** Return whether the story has not started yet and begins with a write, whose value is then

@@ -79,13 +79,15 @@ export function mended(store, key, healed, at, runs) {
 }
 
 /** Return [text, CSS class] for the final outcome of one write. The class is "stale" for a lost
- * write. `last` has the final values of the key, or is null if they are unknown.
- * @param {Store} store @param {Asked} op @param {string[] | null} last */
-function fate(store, op, last) {
+ * write. `last` has the final values of the key, or is null if they are unknown. `isSettled` says
+ * whether all replicas agree.
+ * @param {Store} store @param {Asked} op @param {string[] | null} last @param {boolean} isSettled */
+function fate(store, op, last, isSettled) {
   // The explanation is quoted, because it is in the present tense although the request is over.
   const {animation} = store, why = `“${decider(animation, op)} ${op.why ?? ""}”`;
   const isFinal = last === null || last.includes(plain(wrote(op))), by = winner(animation, op.key, last);
   if (op.type === "ok") {
+    if (!op.lost && !isSettled) return ["was answered ok, but the copies do not agree yet", "ok"];
     if (!op.lost) return [isFinal ? "was answered ok, and stands" : `was answered ok; ${last.join(" + ") || "a delete"} came after it`, "ok"];
     if (isFinal) return [`was answered ok: ${why}. But it is lost in the end`, "stale"];
     const lost = by ? replaced(store, op, by) : last.length && op.f !== "append" ? `${last.join(" + ")} replaces it` : "no copy has it";
@@ -108,7 +110,7 @@ export function outcome(store, key, at, scenes) {
   const last = end?.every((value) => written.includes(value)) ? end : null; // a counter holds sums
   const steps = new Set(scenes.map((scene) => scene.at));
   const lines = during.filter((op) => (writes(op) || (op.lost && op.effect === "delete")) && op.key === key && steps.has(op.at)).map((op) =>
-    [request(animation, op), ...fate(store, op, last)]);
+    [request(animation, op), ...fate(store, op, last, end !== null)]);
   const locks = bothHeld(animation, at);
   lines.push(...locks.map(({names, lock, until, since}) =>
     [names.join(" and "), `both held ${lock} for ${seconds(Math.min(until, at) - since)}`, "stale"]));

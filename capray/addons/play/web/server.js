@@ -1,8 +1,13 @@
 // The player's client for its own server, from which it requests animations and files to save.
-// The server keeps no steps, so the page remembers them across a reload.
+// The server keeps no steps, so the page remembers them and the time across a reload.
 
 /** Send a request with `fetch`, or through the enclosing page if that page provides `carry`. */
 const carry = (path, question) => (/** @type {any} */ (globalThis.frameElement)?.carry ?? fetch)(path, question);
+
+/** Return the story lines of the steps that are shown, with their comments.
+ * @param {import("./types.js").Shown} shown */
+export const linesOf = ({opening, scenes}) => [...(opening ? [`# ${opening}`] : []),
+  ...scenes.map(({line, remark}) => (remark ? `${line}  # ${remark}` : line))];
 
 export class Server {
   /** `complain` is called with a message for the user, such as an error. */
@@ -10,12 +15,10 @@ export class Server {
     this.complain = complain;
   }
 
-  async _ask(path, {opening, scenes}, until) {
-    const steps = [...(opening ? [`# ${opening}`] : []),
-      ...scenes.map(({line, remark}) => (remark ? `${line}  # ${remark}` : line))];
+  async _ask(path, steps, at) {
     try {
       const answer = await carry(path, {method: "POST", headers: {"Content-Type": "application/json"},
-        body: JSON.stringify({steps, until: Math.round(until)})});
+        body: JSON.stringify({steps, at: Math.floor(at)})});
       if (answer.ok) return answer;
       this.complain(await answer.text());
     } catch {
@@ -24,13 +27,14 @@ export class Server {
     return null;
   }
 
-  /** Request the animations of a story. If that fails, report the error and return null. */
-  async animations(story, until) {
-    return (await this._ask("/films", story, until))?.json() ?? null;
+  /** Request the animations of the story lines `steps`, which reach well beyond the time `at`. If
+   * that fails, report the error and return null. */
+  async animations(steps, at) {
+    return (await this._ask("/films", steps, at))?.json() ?? null;
   }
 
   async saveStory(shown, at) {
-    const story = await (await this._ask("/story", shown, at))?.json();
+    const story = await (await this._ask("/story", linesOf(shown), at))?.json();
     if (story) {
       keep("story.toml", story.toml, "application/toml");
       this.complain(Object.entries(story.digests).map(([command, digest]) => `${command}: digest ${digest}`).join("\n"));
@@ -38,31 +42,32 @@ export class Server {
   }
 
   async savePage(shown, at) {
-    const text = await (await this._ask("/page", shown, at))?.text();
+    const text = await (await this._ask("/page", linesOf(shown), at))?.text();
     if (text) keep("story.html", text, "text/html");
   }
 }
 
-/** Keeps the visitor's steps in the tab's history entry, which survives a reload. */
+/** Keeps the player's `View` in the tab's history entry, which survives a reload. */
 export class Memory {
-  /** `shown` is what the server sent first. Steps are recalled only for the same story and
+  /** `shown` is what the server sent first. A view is recalled only for the same story and
    * databases, because another `capray play` may have taken over the port.
    * @param {import("./types.js").Shown} shown */
-  constructor({scenes, stores}) {
-    this.origin = JSON.stringify([scenes, stores.map(({title, about, animation}) => [title, about, animation.names])]);
+  constructor({scenes, stores, opens_at}) {
+    this.origin = JSON.stringify([scenes, opens_at, stores.map(({title, about, animation}) => [title, about, animation.names])]);
   }
 
-  keep({opening, scenes}, since) {
-    history.replaceState({origin: this.origin, opening, scenes, since}, "");
+  keep(view) {
+    history.replaceState({origin: this.origin, view}, "");
   }
 
-  /** Return the story that was kept last, with the time `since` of the visitor's first step, or null. */
+  /** Return the view that was kept last, or null. */
   recall() {
-    return history.state?.origin === this.origin ? history.state : null;
+    return history.state?.origin === this.origin ? history.state.view : null;
   }
 
-  forget() {
-    history.replaceState(null, "");
+  startOver() {
+    this.keep(null);
+    location.reload();
   }
 }
 

@@ -27,7 +27,10 @@
 /** @typedef {{at: number, line: string, words: string, do: string, on: string, key: string,
  *   remark: string, says: string, f: string, who: string}} Scene */
 /** @typedef {{title: string, opening: string, keys: string[], scenes: Scene[], stores: Store[],
- *   until: number, longest: number, live: boolean, counts: boolean, answers: string[],
+ *   until: number, longest: number, opens_at: number, live: boolean, counts: boolean, answers: string[],
  *   levels: string[], turns: {at: number, says: string}[]}} Shown */
+/** What the player shows. `steps` has the visitor's story lines, or is null for the author's. `since`
+ * is the time at which the visitor took control, or null while the player follows the story.
+ * @typedef {{steps: string[] | null, at: number, since: number | null}} View */
 
 export {};
