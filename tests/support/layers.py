@@ -45,7 +45,7 @@ MAY_IMPORT = {
     "addons/why": "record replica scenario simulation ray_actors measures sweep explaining plotting",
     "addons/searching": "record replica policies scenario simulation user_files ray_actors measures/checkers measures sweep explaining plotting addons/guarantees",
     "addons/play": "record replica policies scenario simulation ray_actors measures/checkers measures addons/html_page",
-    "addons/play/report_sections": "reports addons/play",
+    "addons/play/report_sections": "sweep reports addons/play",
     "addons/choose": "record policies scenario ray_actors measures sweep summaries plotting addons/html_page",
     "addons/configs": "record replica policies scenario simulation ray_actors measures addons/html_page addons/real_servers addons/choose",
     "addons/browser": "record replica policies scenario ray_actors measures addons/searching addons/play",
