@@ -42,7 +42,9 @@ from capray.sweep.specification.short_form import expand_sweep_file
 
 def build_command_request(options: SweepOptions) -> SweepRequest:
     """Return the request of `capray sweep`. Raises InputError for an invalid option."""
-    build_stock = None if options.config else partial(build_sweep, options.without(BEYOND_STOCK))
+    # Only a file and the nine-database sweep still mean something without their options.
+    has_stock = not options.config and (options.spec or not options.policy)
+    build_stock = partial(build_sweep, options.without(BEYOND_STOCK)) if has_stock else None
     return SweepRequest(build_sweep(options), options, command_line(), build_stock, plots=True)
 
 
