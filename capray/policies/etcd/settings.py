@@ -64,7 +64,8 @@ class EtcdSettings(Settings, frozen=True):
         is 500 ms, as in readIndexRetryTime of v3_server.go.
     stream_timeout: The time without a message after which a member disconnects from a peer.
         Keepalives are sent three times as often. The default is 5 s, as in ConnReadTimeout of
-        rafthttp/peer.go.
+        rafthttp/peer.go. Use 165 s for 3.5.0 to 3.5.36, 3.6.0 to 3.6.17 and 3.7.0 to 3.7.4, which
+        lack this timeout.
     dial_timeout: The time after which an unanswered connection attempt is repeated. The default of
         0 selects 1 s plus election_timeout, as in peerDialTimeout of config.go.
     dial_retry: The pause before reconnecting to a peer that closed or refused the connection. The

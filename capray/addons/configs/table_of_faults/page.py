@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from html import escape
 from typing import TYPE_CHECKING
@@ -93,7 +94,8 @@ def _real_section(real: RealFaultTable) -> str:
 
 
 def _text(sentence: str) -> str:
-    return escape(make_units_nonbreaking(sentence))
+    """Return a sentence as HTML, with each command between backticks as code."""
+    return re.sub("`([^`]+)`", r"<code>\1</code>", escape(make_units_nonbreaking(sentence)))
 
 
 def _list(heading_html: str, items: Sequence[str]) -> str:

@@ -25,7 +25,7 @@ PREMISES = (
     Premise(
         COORDINATION,
         _describe_controllers,
-        "`kafka-metadata-quorum describe --status`",
+        "`kafka-metadata-quorum describe --status` or ZooKeeper's list of servers",
         "list the voters' nodes as in --set controllers=0,1,2",
         ("controllers",),
         applies=has_several_nodes,
