@@ -15,15 +15,10 @@ from pathlib import Path
 
 import msgspec
 
-from capray.errors import (
-    spell_options_as,
-)
+from capray.errors import spell_options_as
 from capray.ray_actors.engines.engine import EngineConfig, make_engine_config
 from capray.ray_actors.jobs.job_ledger import JobLedger
-from capray.sweep.grid import (
-    Sweep,
-    inline_sweep_sample_files,
-)
+from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.results import Results, ResultsWriter
 from capray.sweep.running.cluster_notes import report_cluster_use
 from capray.sweep.running.progress import ProgressFunction, ProgressObserver, observe
@@ -33,10 +28,7 @@ from capray.sweep.running.stored_sweep import StoredSweep, build_sweep_manifest
 from capray.sweep.running.sweep_engine import SweepEngine, find_sweep_engine
 from capray.sweep.specification.hidden_points import warn_about_hidden_points
 from capray.sweep.specification.size_limit import admit_points
-from capray.sweep.user_measures import (
-    Function,
-    register_user_measures,
-)
+from capray.sweep.user_measures import Function, register_user_measures
 
 ARGUMENTS = {  # The argument of `run_sweep` that stands for each option of `capray sweep`.
     "--out": "directory",

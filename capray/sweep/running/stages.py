@@ -13,19 +13,10 @@ from math import ceil
 
 import msgspec
 
-from capray.ray_actors.jobs.trial_jobs import (
-    FirstJob,
-    Job,
-)
+from capray.ray_actors.jobs.trial_jobs import FirstJob, Job
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
-from capray.sweep.grid import (
-    Point,
-    Sweep,
-    build_trial_scenario,
-    points,
-    trial_key,
-)
+from capray.sweep.grid import Point, Sweep, build_trial_scenario, points, trial_key
 from capray.sweep.running.stored_sweep import StoredSweep
 from capray.sweep.specification.point_scenarios import build_point_scenarios
 
