@@ -30,7 +30,7 @@ ANSWERS_NO = {
     r"compare results/a results/b ": "The specifications differ in tick_time",
     r"capray check history\.edn": r"invalid \(not linearizable\)\. A read returned 2",
     r"capray check doctors\.jsonl": r"write skew.*G2-item|G2-item.*write skew",
-    r"capray run --config .*--require": r"lost_writes=0 is violated when the primary is isolated",
+    r"(?s)capray run --config .*--require": r"lost_writes=0 is violated when the primary is isolated",
     r"--claim linearizable": r"PrimaryCopy: not linearizable",
     r"--claim no-lost-writes": r"stores:AP: a write that was acknowledged or read is lost",
     r"compare \S+ results/fast": r"MySQL semisync with failover: lost writes rose from 0",
