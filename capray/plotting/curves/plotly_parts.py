@@ -86,8 +86,13 @@ def notes_as_trace_text(notes: Sequence[PointNote]) -> dict[str, Any]:
 def describe_point(panel: Panel, point: CurvePoint) -> str:
     """Return a point's tooltip, with its value, its interval and the number of its trials."""
     place = escape_for_plotly(f"{panel.axis.title}: {point.tick.text}")
+    return f"{place}<br>{describe_value(panel, point)}"
+
+
+def describe_value(panel: Panel, point: CurvePoint) -> str:
+    """Return the part of a point's tooltip that follows its place."""
     value = escape_for_plotly(format_point(point, panel.metric))
-    return f"{place}<br>{value}, {format_trial_coverage(point.estimate, point.trials)}"
+    return f"{value}, {format_trial_coverage(point.estimate, point.trials)}"
 
 
 def name_trial(trial: Row) -> str:

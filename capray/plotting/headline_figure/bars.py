@@ -94,7 +94,7 @@ def draw_headline_bars(
                     f" ({configuration.label})" if configuration.label != configuration.name else ""
                 )
                 tooltip = f"{configuration.name}{label}, second by second"
-                figure.make_button(first, top, tooltip, store=configuration.name)
+                figure.make_button(first, top, tooltip, configuration=configuration.name)
     figure.draw_caption(explains_terms)
     figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
     return figure.svg(TITLE)

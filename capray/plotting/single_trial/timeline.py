@@ -255,8 +255,7 @@ def _tooltip(op: Operation, wrong: WrongAnswer | None, tick: OutcomeStyle) -> st
 
 
 def _subtitle(record: Record, outcomes: Mapping[str, Sequence[object]]) -> str:
-    request_count = sum(not op.final and op.node is not None for op in record.history)
-    parts = [f"1 trial, {request_count:,} requests", f"{len(outcomes[OLD])} stale reads"]
+    parts = ["1 trial, including its start-up", f"{len(outcomes[OLD])} stale reads"]
     if outcomes[LOST]:
         parts.append(f"{len(outcomes[LOST])} lost writes")
     for fault in record.faults:

@@ -19,6 +19,7 @@ from functools import cache
 from pathlib import Path
 from string import Template
 from typing import Any, NamedTuple
+from urllib.parse import urlencode
 
 from capray.common import theme
 from capray.common.atomic_write import replace_file
@@ -27,7 +28,7 @@ from capray.common.theme import make_units_nonbreaking
 LESSON = "lesson.html"  # the lesson of `capray play`, which is written beside a sweep's report
 INSIDE = {  # short descriptions of the sections, for folded headings and for links
     "single": "with the outcome of each request over time",
-    "theorem": "what it predicts for each configuration",
+    "theorem": "whether these trials agree with it",
     "numbers": "one row for each configuration",
     "further": "with a menu that chooses the metric",
     "allowed": "the highest availability that any protocol could reach",
@@ -206,6 +207,16 @@ def collapsible_section(
         body,
         "</details></section>",
     )
+
+
+def link_to(anchor: str, text: str, **selection: object) -> str:
+    """Return a link to a part of the same page, with the selection that `page.js` then shows.
+
+    >>> link_to("trials", "Show it", label="a b", seed=2)
+    "<a href='#trials&amp;label=a+b&amp;seed=2'>Show it</a>"
+    """
+    address = "&".join(filter(None, [anchor, urlencode(selection)]))
+    return f"<a href='#{html.escape(address)}'>{html.escape(text)}</a>"
 
 
 def as_json(value: Any) -> str:

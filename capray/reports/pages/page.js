@@ -58,7 +58,7 @@
   window.addEventListener('beforeprint', () => {
     for (const fold of document.querySelectorAll('details')) fold.open = true;
     for (const box of [...waiting.keys()]) now(box);
-    if ($('closer')) showTrial();
+    show();
   });
 
   const narrow = matchMedia('(max-width: 700px)').matches;
@@ -88,26 +88,83 @@
     if (Object.keys(changes).length) Plotly.relayout(box, changes);
   }
 
-  // ---- The menus choose the partition duration and cluster size for the headline, bars and table.
-  const length = $('length'), size = $('size');
-  let cuts, wanted;  // `wanted` is the duration that the user chose last, which a size may lack.
+  // ---- The address holds the whole selection, as in #trials&label=etcd&seed=2. The part without a value is
+  // the anchor. Controls and links only change the address, and `show` derives the page from it, so that
+  // a click, a reload, a new tab and Back all agree.
+  const OF_TABLE = ['label', 'nodes', 'duration', 'shape', 'partition', 'find', 'all', 'columns', 'sort', 'down', 'page', 'seed', 'row'];
+  function parse(hash) {
+    const pairs = [...new URLSearchParams(hash.slice(1))];
+    return Object.fromEntries(pairs.map(([key, value]) => value ? [key, value] : ['anchor', key]));
+  }
+  function hashOf({anchor, ...selection}) {
+    const query = new URLSearchParams(Object.entries(selection).filter(([, value]) => (value ?? '') !== ''));
+    return '#' + [encodeURIComponent(anchor ?? ''), String(query)].filter(Boolean).join('&');
+  }
+  const address = () => parse(location.hash);
+  // A link keeps the selection that it does not mention, except that it replaces the table's as a whole.
+  function afterLink(link) {
+    const replaced = OF_TABLE.some(key => key in link) ? OF_TABLE : [];
+    return {...Object.fromEntries(Object.entries(address()).filter(([key]) => !replaced.includes(key))), ...link};
+  }
+  function change(changes) {
+    history.replaceState(true, '', new URL(hashOf({...address(), ...changes}), location));
+    show();
+  }
+  function follow(link) {
+    history.pushState(true, '', new URL(hashOf(afterLink(link)), location));
+    arrive(true);
+  }
+  function arrive(scrolls) {
+    const target = $(address().anchor ?? '');
+    for (let at = target; at; at = at.parentElement) if (at.tagName === 'DETAILS') at.open = true;
+    const fold = target?.querySelector(':scope > details.fold');
+    if (fold) fold.open = true;
+    if (target) now($('trials'));  // The table would otherwise grow later, and move the target.
+    show();
+    if (scrolls) target?.scrollIntoView();
+  }
+
+  // Each menu has its id as its key in the address.
+  const menus = [...document.querySelectorAll('select:is(#length, #size, #time-size, #metric, #trial)')];
+  const has = id => menus.includes($(id));
+  const initial = menu => (menu.querySelector('[selected]') || menu.options[0]).value;
+  // This has the choice that each part shows. The HTML has the initial one, except for the further metrics.
+  const rendered = new Map(menus.filter(menu => menu.id !== 'metric').map(menu => [menu.id, initial(menu)]));
+  function render(choices, draw) {
+    if (Object.entries(choices).every(([key, value]) => rendered.get(key) === value)) return;
+    for (const key in choices) rendered.set(key, choices[key]);
+    draw();
+  }
+  function show() {
+    const chosen = address();
+    for (const menu of menus) menu.value = [...menu.options].some(one => one.value === chosen[menu.id]) ? chosen[menu.id] : initial(menu);
+    if (has('length')) showPoint();
+    if (has('time-size')) render({'time-size': $('time-size').value}, showTimeSize);
+    if (has('metric')) render({metric: $('metric').value}, showMetric);
+    if (has('trial')) render({trial: $('trial').value, closer: $('closer')?.open}, showTrial);
+    if (meta) showTable(chosen);
+    document.querySelector('.target')?.classList.remove('target');
+    $(chosen.anchor ?? '')?.classList.add('target');
+    for (const link of document.querySelectorAll("main a[href^='#']")) {
+      link.dataset.link ??= link.getAttribute('href');
+      link.setAttribute('href', hashOf(afterLink(parse(link.dataset.link))));
+    }
+  }
   function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; makeScrollersFocusable(); }
   // the keyboard can scroll a box only if the box can get the focus
   function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, .scroll')) box.tabIndex = 0; }
-  function showCut() {
-    cuts ??= read('points');
-    if (length.value !== rendered.get(length)) wanted = length.value;
-    wanted ??= length.value;
-    const {lengths: own} = cuts[size.value], options = [...length.options];
-    const place = name => options.findIndex(one => one.value === name), at = place(wanted);
-    const chosen = Object.keys(own).reduce((near, name) => Math.abs(place(name) - at) < Math.abs(place(near) - at) ? name : near);
-    for (const one of options) one.disabled = !own[one.value];  // This size has no such trials.
-    length.value = chosen;
-    $('instead').textContent = chosen === wanted ? '' : 'This cluster size has no trials with a partition of ' + options[at].textContent + '.';
-    // If an experiment's own answer heads the page, the sweep's headline has a heading of its own.
-    const {heading, ...pieces} = own[chosen].pieces;
-    put({...pieces, [$('sweep-heading') ? 'sweep-heading' : 'heading']: heading});
-    if (meta) pickCut();
+
+  // ---- Two menus choose the partition duration and the cluster size of the bars and the summary table.
+  let points;
+  function showPoint() {
+    points ??= read('points');
+    const length = $('length'), own = points[$('size').value], options = [...length.options], wanted = length.selectedIndex;
+    // If this size lacks the wanted duration, the page shows the nearest one.
+    const away = name => Math.abs(options.findIndex(one => one.value === name) - wanted);
+    for (const one of options) one.disabled = !own[one.value];
+    length.value = Object.keys(own).reduce((near, name) => away(name) < away(near) ? name : near);
+    $('instead').textContent = away(length.value) ? 'This cluster size has no trials with a partition of ' + options[wanted].textContent + '.' : '';
+    render({length: length.value, size: $('size').value}, () => put(own[length.value]));
   }
 
   // ---- A menu chooses the cluster size of the figure over time.
@@ -123,9 +180,8 @@
   function showMetric() { put({'chosen-metric': read('metrics')[$('metric').selectedIndex]}); }
 
   // ---- A single trial is drawn when the user selects it.
-  const pick = $('trial-pick');
   async function showTrial() {
-    const at = +pick.value;
+    const at = $('trial').value;
     if (texts.has('strips-' + at)) put(read('strips-' + at));
     if (!$('closer') || !$('closer').open) return;
     await plotly();
@@ -144,13 +200,10 @@
   }
 
   // ---- A click on a configuration in the bar figure shows one of its trials.
-  function showStore(name) {
-    const bare = text => text.replace(/\d+/g, ''), options = pick ? [...pick.options] : [];
+  function showConfiguration(name) {
+    const bare = text => text.replace(/\d+/g, ''), options = [...$('trial')?.options ?? []];
     const own = options.find(one => one.textContent === name) || options.find(one => bare(one.textContent) === bare(name));
-    if (!own) return;
-    pick.value = own.value;
-    update();
-    $('single').scrollIntoView({behavior: 'smooth'});
+    if (own) follow({anchor: 'single', trial: own.value});
   }
 
   // ---- the table of trials
@@ -161,9 +214,6 @@
     if (c.same) return at(c.same, i);
     return c.words ? (c.at[i] < 0 ? null : c.words[c.at[i]]) : c.values[i];
   }
-  // The controls hold the selection. `state` has only what no control shows: the order, the page,
-  // the open row and the metrics that a clicked point or link asked for.
-  const state = {sort: '', up: true, page: 0, on: -1, asked: []};
   const perPage = 25, pickers = {};
   const metricNames = () => Object.keys(columns).filter(name => name !== 'replay' && name !== 'replay_note');
   const rounded = (v, options) => v.toLocaleString('en', {roundingMode: 'halfEven', ...options});
@@ -179,21 +229,24 @@
   }
   // A bound or an unknown value has a text of its own, and is sorted by its stored value.
   const cellText = (name, i) => inexact?.[i]?.[name] ?? format(name, at(name, i));
-  // Return the rows that the controls select. A row must have every word of the search, and a number only as a whole.
+  // Return the rows that the controls select. A row must have every word of the search in its coordinates,
+  // where a number matches only as a whole, or at the start of a verdict, so that "valid" is not "invalid".
   function selected() {
-    const picked = Object.entries(pickers).filter(([, menu]) => menu.value), cut = $('cut').value;
-    const words = ($('find').value.match(/\S+/g) || []).map(word => new RegExp(
-      word.replace(/\W/g, '\\$&').replace(/^\d/, '(?<![\\d.])$&').replace(/\d$/, '$&(?![\\d.])'), 'i'));
+    const picked = Object.entries(pickers).filter(([, menu]) => menu.value), kind = $('partition-kind').value;
+    const words = ($('find').value.match(/\S+/g) || []).map(word => [word.toLowerCase(), new RegExp(
+      word.replace(/\W/g, '\\$&').replace(/^\d/, '(?<![\\d.])$&').replace(/\d$/, '$&(?![\\d.])'), 'i')]);
+    const hasVerdict = (i, word) => meta.columns.some(name => !meta.coordinates.includes(name)
+      && typeof at(name, i) === 'string' && cellText(name, i).startsWith(word));
     return [...Array(count).keys()].filter(i => {
       const us = at('duration_us', i) || 0;
-      if (cut === 'healthy' ? us > 0 : cut === 'partitioned' && us <= meta.deadline_us) return false;
+      if (kind === 'healthy' ? us > 0 : kind === 'partitioned' && us <= meta.deadline_us) return false;
       return picked.every(([name, menu]) => String(at(name, i)) === menu.value)
-        && words.every(word => meta.coordinates.some(name => word.test(at(name, i) ?? '')));
+        && words.every(([word, pattern]) => meta.coordinates.some(name => pattern.test(at(name, i) ?? '')) || hasVerdict(i, word));
     });
   }
-  function order(list) {
-    if (!state.sort) return list;
-    const name = columns[state.sort + '_us'] ? state.sort + '_us' : state.sort, sign = state.up ? 1 : -1;
+  function order(list, {sort, down}) {
+    if (!sort) return list;
+    const name = columns[sort + '_us'] ? sort + '_us' : sort, sign = down ? -1 : 1;
     const {compare} = new Intl.Collator('en', {numeric: true});
     return list.sort((i, j) => {
       const a = at(name, i), b = at(name, j);
@@ -201,32 +254,50 @@
       return sign * (typeof a === 'string' ? compare(a, b) : a - b) || i - j;
     });
   }
-  function showTable() {
-    const list = order(selected()), pages = Math.max(1, Math.ceil(list.length / perPage));
-    state.page = Math.max(0, Math.min(state.page, pages - 1));
-    const listed = list.slice(state.page * perPage, (state.page + 1) * perPage);
-    if (!listed.includes(state.on)) state.on = listed[0] ?? -1;
-    const shown = new Set([...meta.coordinates, ...state.asked, ...($('all-columns').checked ? metricNames() : meta.columns)]);
+  // A label also selects the longest label with which it begins, because a figure may add the topology.
+  function setControls(chosen) {
+    for (const [name, menu] of Object.entries(pickers)) {
+      const value = chosen[name] ?? '', values = [...menu.options].map(one => one.value);
+      const fitting = values.filter(one => one === value || name === 'label' && value.startsWith(one));
+      menu.value = fitting.sort((a, b) => b.length - a.length)[0] || '';
+    }
+    $('partition-kind').value = ['healthy', 'partitioned'].includes(chosen.partition) ? chosen.partition : '';
+    $('find').value = chosen.find ?? '';
+    $('all-columns').checked = 'all' in chosen;
+  }
+  // Change the table's part of the address. The table returns to its first row unless `changes` names another.
+  const changeTable = changes => change({anchor: 'trials', page: '', seed: '', row: '', ...changes});
+  function showTable(chosen) {
+    setControls(chosen);
+    const list = order(selected(), chosen), pages = Math.max(1, Math.ceil(list.length / perPage));
+    const place = list.findIndex(i => String(i) === chosen.row || String(at('seed', i)) === chosen.seed);
+    const page = place < 0 ? Math.max(1, Math.min(parseInt(chosen.page) || 1, pages)) : 1 + Math.floor(place / perPage);
+    const listed = list.slice((page - 1) * perPage, page * perPage), on = list[place] ?? listed[0];
+    const asked = (chosen.columns ?? '').split(',').filter(name => Object.hasOwn(columns, name));
+    const shown = new Set([...meta.coordinates, ...asked, ...('all' in chosen ? metricNames() : meta.columns)]);
     const head = el('tr');
     for (const name of shown) {
       const th = el('th', {tabIndex: 0, title: name + (meta.titles[name] ? ': ' + meta.titles[name] : '')});
-      th.onclick = () => { state.up = state.sort === name ? !state.up : true; state.sort = name; update(); };
+      th.onclick = () => changeTable({sort: name, down: chosen.sort === name && !chosen.down ? 1 : ''});
       th.textContent = name.replace(/_us$/, '').replaceAll('_', ' ');
-      if (state.sort === name) th.setAttribute('aria-sort', state.up ? 'ascending' : 'descending');
+      if (chosen.sort === name) th.setAttribute('aria-sort', chosen.down ? 'descending' : 'ascending');
       head.append(th);
     }
     const body = el('tbody');
     for (const i of listed) {
-      const tr = el('tr', {tabIndex: 0, className: i === state.on ? 'on' : '', onclick: () => { state.on = i; update(); }});
+      const tr = el('tr', {tabIndex: 0, className: i === on ? 'on' : ''});
+      tr.onclick = () => { changeTable({row: i}); $('trial-summary').scrollIntoView({block: 'nearest'}); };
       for (const name of shown) {
         const v = at(name, i), kind = v === null ? 'null' : typeof v === 'number' ? 'n' : 'w';
-        tr.append(el('td', {textContent: cellText(name, i), className: kind + (state.asked.includes(name) ? ' asked' : '')}));
+        tr.append(el('td', {textContent: cellText(name, i), className: kind + (asked.includes(name) ? ' asked' : '')}));
       }
       body.append(tr);
     }
     $('trials-table').replaceChildren(el('thead', {}, head), body);
-    $('matching').textContent = list.length + ' of ' + count + ' ' + meta.unit + ', page ' + (state.page + 1) + ' of ' + pages;
-    $('trial-detail').replaceChildren(...(listed.length ? detail(state.on) : []));
+    $('matching').textContent = list.length + ' of ' + count + ' ' + meta.unit + ', page ' + page + ' of ' + pages;
+    $('before').onclick = () => changeTable({page: Math.max(1, page - 1)});
+    $('after').onclick = () => changeTable({page: Math.min(pages, page + 1)});
+    $('trial-detail').replaceChildren(...(listed.length ? detail(on) : []));
   }
   // Return the elements that describe one trial: a heading, the command if there is one, and the stored values.
   function detail(i) {
@@ -243,38 +314,16 @@
       parts.push(el('p', {}, at('replay_note', i).replace('{digest}', at('record', i)) + ' ', copy), command);
     }
     const note = 'These are the stored values, with fractions rounded to five digits. Another ' + (metricNames().length - known.length) + ' metrics have no value.';
-    return [...parts, el('p', {className: 'faint', textContent: note}), list];
+    return [el('div', {id: 'trial-summary'}, ...parts), el('p', {className: 'faint', textContent: note}), list];
   }
-  // Set the table's controls. A label also selects the longest label with which it begins, because a figure may add the topology.
-  function select({pick = {}, cut = '', columns: asked = []}) {
-    for (const [name, menu] of Object.entries(pickers)) {
-      const value = String(pick[name] ?? ''), values = [...menu.options].map(one => one.value);
-      const fitting = values.filter(one => one === value || name === 'label' && value.startsWith(one));
-      menu.value = fitting.sort((a, b) => b.length - a.length)[0] || '';
-    }
-    $('cut').value = cut; $('find').value = '';
-    Object.assign(state, {sort: '', page: 0, asked: asked.filter(name => columns[name])});
-  }
-  // Filter the table to the cluster size and partition duration that the menus select, if it has such trials.
-  function pickCut() {
-    if (!length) return;
-    const own = [[pickers.nodes, size.value], [pickers.duration, length.value]].filter(([menu]) => menu);
-    for (const [menu, value] of own) menu.value = value;
-    if (own.some(([menu]) => menu.selectedIndex < 0) || !selected().length) for (const [menu] of own) menu.value = '';
-  }
-  function listTrials(wanted) {
-    now($('trials'));
-    if (!meta) return;  // A running sweep's report has no table yet, and neither has a figure's own page.
-    select(wanted);
-    const list = selected(), place = Math.max(0, list.findIndex(i => at('seed', i) === wanted.seed));
-    Object.assign(state, {on: list[place], page: Math.floor(place / perPage)});
-    update();
-    unfold($('trials')); $('trials').scrollIntoView({behavior: 'smooth'});
+  function listTrials(selection) {
+    // A running sweep's report has no table yet, and neither has a figure's own page.
+    if ($('trials')) follow({anchor: 'trials', label: '', ...selection});
   }
   function clicked(data) {
     if (!Array.isArray(data) || data.length < 3 || typeof data[0] !== 'string') return;
     const [label, nodes, duration] = data, isKind = duration === 'healthy' || duration === 'partitioned';
-    listTrials(isKind ? {pick: {label, nodes}, cut: duration} : {pick: {label, nodes, duration}});
+    listTrials({label, nodes, [isKind ? 'partition' : 'duration']: duration});
   }
   // Return what the points nearest to a click have in common, or nothing if no point is near.
   // The element under the pointer would not do, because markers cover each other.
@@ -287,21 +336,7 @@
     if (least === reach) return;
     const hit = spots.filter(spot => spot.away <= least + 1.5);  // A click's position is rounded to pixels.
     const common = Object.entries(hit[0].pick).filter(([name, value]) => hit.every(spot => spot.pick[name] === value));
-    return {pick: Object.fromEntries(common), columns: hit.flatMap(spot => spot.columns || [])};
-  }
-  function unfold(target) {
-    for (let at = target; at; at = at.parentElement) if (at.tagName === 'DETAILS') at.open = true;
-    const fold = target && target.querySelector(':scope > details.fold');
-    if (fold) fold.open = true;
-  }
-  function linked(event) {
-    const inner = event.target.closest("a[href^='#']"), link = event.target.closest('[data-rows]');
-    const wanted = pointsAt(event) || link && JSON.parse(link.dataset.rows);
-    if (wanted) listTrials(wanted);
-    if (!inner) return;
-    if (inner.dataset.trial) { pick.value = inner.dataset.trial; update(); }
-    now($('trials'));
-    unfold($(inner.getAttribute('href').slice(1)));
+    return {...Object.fromEntries(common), columns: [...new Set(hit.flatMap(spot => spot.columns || []))].join()};
   }
 
   function open() {
@@ -312,63 +347,49 @@
       for (const word of words) menu.append(el('option', {value: String(word), textContent: String(word)}));
       pickers[name] = menu; $('pickers').append(menu);
     }
-    for (const control of [...Object.values(pickers), $('cut'), $('all-columns')]) control.onchange = refilter;
-    $('find').oninput = refilter;
-    $('before').onclick = () => { state.page--; update(); };
-    $('after').onclick = () => { state.page++; update(); };
-    $('reset').onclick = () => { select({}); $('all-columns').checked = false; update(); };
-    pickCut(); update();
-  }
-  function refilter() { state.page = 0; update(); }
-
-  // ---- This function makes the page show what its controls select. It runs after every change, and also
-  // when the page is shown, because a browser that goes back restores the controls without an event.
-  const parts = [[[length, size], showCut], [[$('time-size')], showTimeSize], [[$('metric')], showMetric], [[pick], showTrial]]
-    .filter(([menus]) => menus.every(Boolean));
-  // This maps each menu to the value whose content is on the page. The HTML has none for the further metrics.
-  const rendered = new Map(parts.flatMap(([menus]) => menus).filter(menu => menu !== $('metric'))
-    .map(menu => [menu, (menu.querySelector('[selected]') || menu.options[0]).value]));
-  function update() {
-    for (const [menus, show] of parts) {
-      if (menus.every(menu => menu.value === rendered.get(menu))) continue;
-      show();
-      for (const menu of menus) rendered.set(menu, menu.value);
-    }
-    if (meta) showTable();
+    for (const [key, control] of Object.entries({...pickers, partition: $('partition-kind')})) control.onchange = () => changeTable({[key]: control.value});
+    $('find').oninput = () => changeTable({find: $('find').value});
+    $('all-columns').onchange = () => change({anchor: 'trials', all: $('all-columns').checked ? 1 : ''});
+    $('reset').onclick = () => changeTable(Object.fromEntries(OF_TABLE.map(key => [key, ''])));
+    show();
   }
 
   // ---- event handlers and start-up
   makeScrollersFocusable();
-  document.addEventListener('click', linked);
   document.addEventListener('click', event => {
-    const store = event.target.closest('[data-store]'), copied = event.target.closest('[data-copy]');
-    if (store) showStore(store.dataset.store);
+    const link = event.target.closest('a[data-link]'), point = pointsAt(event);
+    const bar = event.target.closest('[data-configuration]'), copied = event.target.closest('[data-copy]');
+    if (link && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+      event.preventDefault();
+      follow(parse(link.dataset.link));
+    }
+    if (point) listTrials(point);
+    if (bar) showConfiguration(bar.dataset.configuration);
     if (copied && navigator.clipboard) navigator.clipboard.writeText(copied.previousElementSibling.textContent);
   });
   document.addEventListener('keydown', event => {
-    const store = event.target.closest('[data-store]');
-    if (!store || ![' ', 'Enter'].includes(event.key)) return;
-    event.preventDefault(); showStore(store.dataset.store);
+    const bar = event.target.closest('[data-configuration]');
+    if (!bar || ![' ', 'Enter'].includes(event.key)) return;
+    event.preventDefault(); showConfiguration(bar.dataset.configuration);
   });
   // Enter sorts by a heading or opens a row of the table of trials; the table is rebuilt, so the focus is put back
   $('trials-table')?.addEventListener('keydown', event => {
     if (event.key !== 'Enter') return;
     const stops = () => [...$('trials-table').querySelectorAll('[tabindex]')], place = stops().indexOf(event.target);
-    event.target.click(); stops()[place]?.focus();
+    event.target.click(); stops()[place]?.focus({preventScroll: true});
   });
-  for (const menu of parts.flatMap(([menus]) => menus)) menu.onchange = update;
-  window.addEventListener('pageshow', () => setTimeout(update, 0));
-  update();
-  if ($('closer')) $('closer').addEventListener('toggle', showTrial);
+  for (const menu of menus) {
+    menu.onchange = () => change({[menu.id]: menu.value, anchor: menu.id === 'trial' && $('closer')?.open ? 'closer' : menu.id});
+  }
+  $('closer')?.addEventListener('toggle', show);
+  // An entry of the history has a state once it was visited, and the browser then restores its position.
+  window.addEventListener('popstate', () => { arrive(!history.state); history.replaceState(true, ''); });
+  // A browser that goes back to this page restores the controls without an event.
+  window.addEventListener('pageshow', () => setTimeout(show, 0));
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));
   when($('trials'), open);
-  const [visit] = performance.getEntriesByType('navigation');
-  if (location.hash && !(visit && visit.type === 'reload')) {
-    now($('trials'));
-    const target = document.getElementById(decodeURIComponent(location.hash.slice(1)));
-    unfold(target);
-    if (target) target.scrollIntoView();
-  }
+  arrive(!(root.dataset.renew && history.state));  // A running sweep's report stays where its reader is.
+  history.replaceState(true, '');
   if (!waiting.size) next();  // No observer is left to end the loading.
 })();
 

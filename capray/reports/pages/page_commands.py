@@ -16,7 +16,7 @@ from capray.sweep.storage.manifest import SOURCES, Manifest
 
 # The page's script fills in the seed and the digest, so that the trials of a point share one text.
 SEED = "--seed {seed} "
-REPLAYS = "This command replays the trial (digest {digest})."
+REPLAYS = "This command replays the trial and prints its digest ({digest})."
 REPLAYS_FIRST = "This command replays the first trial of this point."
 SIMULATES_REAL = "A real trial cannot be replayed. This command simulates the same scenario."
 SIMULATES_OUTDATED = (
@@ -44,6 +44,11 @@ def describe_replays(rows: Sequence[Row], manifest: Manifest, are_means: bool = 
     if describe_pending_corrections([(rows, manifest)]):
         return SIMULATES_OUTDATED
     return REPLAYS_FIRST if are_means else REPLAYS
+
+
+def with_printed_digest(template: str) -> str:
+    """Return a trial's command with the option that prints the digest, which `REPLAYS` promises."""
+    return template.replace(SEED, f"{SEED}--all ", 1)
 
 
 def list_replay_templates(rows: Iterable[Row], manifest: Manifest) -> Iterator[str]:

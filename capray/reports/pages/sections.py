@@ -12,7 +12,7 @@ from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.record.stored_records import is_real
-from capray.reports.pages.html import Section, collapsible_section
+from capray.reports.pages.html import Section, collapsible_section, link_to
 from capray.reports.pages.page_commands import build_reproduce_command, split_recorded_command
 from capray.reports.pages.report_sections.labels_and_captions import (
     DEFINITIONS,
@@ -28,7 +28,7 @@ from capray.sweep.storage.manifest import Manifest
 
 CAPTION = """
 <p class=caption>{text}</p>
-<p class=caption>Click a point to see <a href='#trials' data-rows="{rows}">the trials</a>. The metrics
+<p class=caption>Click a point to see {trials}. The metrics
 are {links}.</p>"""
 
 RUN = """
@@ -67,7 +67,6 @@ KINDS = {
 
 def render_caption(figure_caption: Caption) -> str:
     """Return the HTML caption of a figure, with links to its data and its definitions."""
-    wanted = json.dumps({"columns": figure_caption.columns})
     defined = dict.fromkeys(
         definition.measure
         for column in figure_caption.columns
@@ -75,7 +74,7 @@ def render_caption(figure_caption: Caption) -> str:
     )
     return CAPTION.format(
         text=html.escape(figure_caption.text),
-        rows=html.escape(wanted, quote=True),
+        trials=link_to("trials", "the trials", columns=",".join(figure_caption.columns)),
         links=", ".join(f"<a href='#def-{measure}'>{measure}</a>" for measure in defined),
     )
 

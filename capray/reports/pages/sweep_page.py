@@ -11,17 +11,24 @@ metrics end once they exceed `further_metrics.FIGURE_BYTES`. Custom figures have
 """
 
 import html
-import json
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from capray.common.plain_data import Row
+from capray.common.theme import format_count
 from capray.explaining.trial.faults import FaultDetails
 from capray.plotting.headline_figure.by_duration import draw_bound_panels
 from capray.record.record import Record
 from capray.reports.pages.figure_html import figure_as_html
-from capray.reports.pages.html import LESSON, HtmlPage, Section, collapsible_section, join_sections
+from capray.reports.pages.html import (
+    LESSON,
+    HtmlPage,
+    Section,
+    collapsible_section,
+    join_sections,
+    link_to,
+)
 from capray.reports.pages.report_sections.first_screen import SweepOverview, build_sweep_overview
 from capray.reports.pages.report_sections.further_metrics import further_metrics_section
 from capray.reports.pages.report_sections.labels_and_captions import CAPTIONS
@@ -31,7 +38,6 @@ from capray.reports.pages.report_sections.trial_table import (
     COORDINATES,
     FIRST,
     MOST_ROWS,
-    PICKERS,
     average_rows_by_point,
     trials_table,
 )
@@ -210,7 +216,8 @@ def _limits_section(tidied: Sequence[Row], overview: SweepOverview) -> Section:
     if not drawn:
         return Section()
     body = f"<div class=panels>{drawn}</div>{render_caption(CAPTIONS['allowed'])}"
-    return collapsible_section("allowed", CAPTIONS["allowed"].heading, body)
+    heading = f"{CAPTIONS['allowed'].heading} on {format_count(nodes, 'node')}"
+    return collapsible_section("allowed", heading, body)
 
 
 def _build_page(
@@ -258,9 +265,8 @@ def _link_evidence(rows: Sequence[Row], single: SingleTrials) -> str:
     if worst is None:
         return ""
     row = next(row for row in rows if worst in anomalies_of(row))
-    pick = {name: str(row[name]) for name in PICKERS if name in row}
-    wanted = html.escape(json.dumps({"pick": pick, "seed": row.get("seed")}))
-    link = f"<a href='#trials' data-rows='{wanted}'>Show a trial that {worst.value}</a>"
+    place = {name: row[name] for name in COORDINATES if name in row}
+    link = link_to("trials", f"Show a trial that {worst.value}", **place)
     return f"<nav id=evidence-links>{link}{''.join(single.violation_links[:1])}</nav>"
 
 

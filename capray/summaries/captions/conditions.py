@@ -223,7 +223,8 @@ def _describe_period(rows: Sequence[Row], columns: Iterable[str]) -> str:
         # A custom metric's period is unknown, and the titles of these others imply theirs.
         if definition is None or times_an_event(column) or phase not in ("", "during"):
             continue
-        noun = NOUNS.get(definition.measure) or title_of(definition.measure)
+        plain = definition.measure + ("_us" if definition.how == "us" else "")
+        noun = NOUNS.get(definition.measure) or title_of(plain)
         (during if phase else whole)[noun] = None
     otherwise = "" if all(partitioned) else " (or the whole trial if there is none)"
     periods = (during, f"during the partition{otherwise}"), (whole, "over the whole trial")

@@ -89,7 +89,7 @@ def check(cli, commands):
     for introduction, command in commands:
         program, *words = shlex.split(command)
         assert program == "capray"
-        status, output, error = cli(*words, "--engine=local", "--json")
+        status, output, error = cli(*words, "--engine=local")
         assert status == 0, error
         for digest in DIGEST.findall(introduction):
             assert digest in output, command

@@ -1,6 +1,9 @@
 """In Chromium, the pages of the quick start show what their controls select."""
 
+import re
 import shutil
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -38,6 +41,17 @@ return [spots.length, spots.filter(spot => {
   return label !== pick.label || duration !== pick.duration || nodes && nodes !== pick.nodes || metric !== columns[0];
 }).map(spot => spot.dataset.rows)]"""
 
+CLOSER = "document.getElementById('closer')"
+SHOWN = """const parts = ['numbers-at', 'over-time', 'chosen-metric', 'strips', 'evidence-text', 'matching',
+  'trials-table', 'trial-detail'];
+const {top, bottom} = document.querySelector('.target').getBoundingClientRect();
+return {
+  address: location.href,
+  texts: Object.fromEntries(parts.map(id => [id, document.getElementById(id)?.textContent])),
+  controls: [...document.querySelectorAll('select, input')].map(it => it.value),
+  isInView: top < bottom && bottom > 0 && top < innerHeight,
+}"""
+
 
 @pytest.fixture(scope="module")
 def results(tmp_path_factory):
@@ -45,6 +59,9 @@ def results(tmp_path_factory):
     capray.write_report(directory)
     capray.plot_curves(directory, directory / "plot.html")
     capray.plot_over_time(directory, directory / "over-time.html")
+    other = QUICK_START.with_name("ci-cap-tradeoff")
+    command = ["compare", directory, other, "--out", directory / "compared.html"]
+    subprocess.run([sys.executable, "-m", "capray", *command], capture_output=True, check=False)
     return capray.Results(directory)
 
 
@@ -82,7 +99,7 @@ def choose(browser, name, text):
 
 
 def list_all_trials(browser):
-    browser.js("document.querySelector(\"#run a[href='#trials']\").click()")
+    browser.js("document.querySelector(\"#run a[data-link='#trials']\").click()")
     browser.js("document.getElementById('reset').click()")
 
 
@@ -96,16 +113,17 @@ def assert_shows_the_chosen(browser):
     assert "on 21 nodes" in text_of(browser, "over-time")
     assert text_of(browser, "strips").startswith("Cassandra")
     assert "Time to converge" in text_of(browser, "chosen-metric")
-    browser.js("document.querySelector(\"#run a[href='#trials']\").click()")
-    assert {(row["nodes"], row["duration"]) for row in browser.js(TABLE)} == {("21", "20s")}
-    assert "nodes 21 · duration 20s" in text_of(browser, "trial-detail")
+    assert {row["nodes"] for row in browser.js(TABLE)} == {"21"}
+    assert "nodes 21" in text_of(browser, "trial-detail")
 
 
 def test_the_content_follows_each_menu_also_after_going_back(report, results):
     report.js(UNFOLD.replace("'details'", "'#numbers > details, #further > details'"))
-    menus = {"length": "20 s", "size": "21", "time-size": "21", "trial-pick": "Cassandra"}
+    menus = {"length": "20 s", "size": "21", "time-size": "21", "trial": "Cassandra"}
     for name, text in (menus | {"metric": "Time to converge"}).items():
         choose(report, name, text)
+    list_all_trials(report)
+    search(report, "21")
     assert_shows_the_chosen(report)
     report.js("window.isOld = true")
     report.open((results.path / "lesson.html").as_uri())
@@ -117,13 +135,104 @@ def test_the_content_follows_each_menu_also_after_going_back(report, results):
     assert_shows_the_chosen(report)
 
 
+def shown(browser):
+    """Return the address and everything that depends on it, once the page is complete."""
+    browser.until("return document.documentElement.dataset.ready")
+    browser.until(f"return !{CLOSER}?.open || {CLOSER}.querySelector('#timeline .main-svg')")
+    return browser.js(SHOWN)
+
+
+def reload(browser):
+    browser.js("window.isOld = true; location.reload()")
+    browser.until("return !window.isOld")
+
+
+def assert_the_address_gives(browser, expected):
+    """Assert that a reload and a new tab show `expected`."""
+    reload(browser)
+    assert shown(browser) == expected
+    browser.open("about:blank")
+    browser.open(expected["address"])
+    assert shown(browser) == expected
+
+
+def test_every_link_shows_the_same_by_a_click_after_a_reload_and_in_a_new_tab(report):
+    choose(report, "size", "21")
+    links = "[...document.querySelectorAll('a[data-link]')]"
+    targets = report.js(f"return [...new Set({links}.map(it => it.dataset.link))]")
+    assert {it.split("&")[0] for it in targets} >= {"#trials", "#why", "#def-linearizable"}
+    contents = set()
+    for target in targets:
+        link = f"{links}.find(it => it.dataset.link === {target!r})"
+        promised = report.js(f"const {{href}} = {link}; {link}.click(); return href")
+        clicked = shown(report)
+        assert clicked["address"] == promised
+        assert clicked["isInView"], target
+        assert "of 21 nodes" in clicked["texts"]["numbers-at"]
+        assert_the_address_gives(report, clicked)
+        contents.add(str(clicked["texts"]))
+    assert len(contents) >= sum("&" in it for it in targets) - 1
+
+
+@pytest.mark.parametrize("name", ["report", "compared"])
+def test_the_table_is_in_the_address_and_back_returns_from_a_point(browser, results, name):
+    visit(browser, results.path / f"{name}.html")
+    point = "document.querySelector('#curves .desk [data-rows]')"
+    browser.point(*browser.middle(point), click=True)
+    browser.until("return location.hash.startsWith('#trials&')")
+    listed = shown(browser)
+    assert_the_address_gives(browser, listed)
+    browser.js("document.getElementById('reset').click(); document.getElementById('after').click()")
+    browser.js("document.querySelectorAll('#trials-table th')[4].click()")
+    assert ", page 1 of" in text_of(browser, "matching")
+    browser.js("document.getElementById('after').click()")
+    browser.js("document.querySelector('#trials-table tbody tr:nth-child(3)').click()")
+    command = "document.getElementById('replay-command').getBoundingClientRect()"
+    assert browser.js(f"return {command}.bottom <= innerHeight")
+    assert_the_address_gives(browser, shown(browser) | {"isInView": True})
+    visit(browser, results.path / f"{name}.html")
+    browser.point(*browser.middle(point), click=True)
+    browser.until("return location.hash")
+    browser.js("history.back()")
+    browser.until(f"return !location.hash && {point}.getBoundingClientRect().top > 0")
+    assert ", page 1 of" in text_of(browser, "matching")
+    assert text_of(browser, "matching") != listed["texts"]["matching"]
+    assert browser.errors() == []
+
+
+def test_an_address_with_unknown_values_shows_the_defaults(browser, results):
+    browser.open("about:blank")
+    odd = "#trials&size=7&trial=x&metric=%&label=<b>&page=-3&row=no&sort=x&columns=constructor"
+    browser.open((results.path / "report.html").as_uri() + odd)
+    assert shown(browser)["texts"]["matching"].startswith("288 of 288 trials, page 1 of")
+    assert browser.errors() == []
+
+
+def test_a_table_keeps_the_names_of_its_rows_on_a_phone(browser, results):
+    visit(browser, results.path / "report.html", 390)
+    browser.js(
+        UNFOLD + "for (const box of document.querySelectorAll('.scroll')) box.scrollLeft = 999"
+    )
+    assert browser.js("return document.querySelector('#points .scroll').scrollLeft") > 0
+    names = "#points tbody :is(th > span, .place), #numbers td:first-child"
+    lefts = f"[...document.querySelectorAll({names!r})].map(it => it.getBoundingClientRect().left)"
+    assert min(browser.js(f"return {lefts}")) >= 0
+
+
+def test_the_tooltip_of_overlapping_markers_has_the_value_of_each(results):
+    traces = capray.plot_curves(results.path).to_plotly(as_drawn=True).data
+    tooltips = [text for it in traces if it.name == "3 nodes" for text in it.hovertext or ()]
+    shared = [text for text in tooltips if "<b>21 nodes</b>: " in text]
+    assert 20 < len(shared) < len(tooltips)
+
+
 def test_every_point_lists_its_trials_with_the_plotted_metric(report):
     assert report.js(UNSELECTABLE) == [54, []]
 
 
 def test_the_details_belong_to_a_listed_trial(report):
     list_all_trials(report)
-    report.js("[...document.querySelectorAll('#numbers [data-rows]')].at(-1).click()")
+    report.js("[...document.querySelectorAll('#numbers td a')].at(-1).click()")
     [label] = {row["label"] for row in report.js(TABLE)}
     assert text_of(report, "trial-detail").startswith(f"label {label} ")
     assert search(report, "no such trial") == 0
@@ -132,20 +241,22 @@ def test_the_details_belong_to_a_listed_trial(report):
 
 def test_the_headline_leads_to_the_violation_which_no_other_trial_shows(report):
     assert text_of(report, "evidence-text") == ""
-    report.js("document.querySelector('#evidence-links [data-rows]').click()")
+    report.js("document.querySelector('#evidence-links a').click()")
     assert {row["linearizable"] for row in report.js(TABLE)} == {"invalid"}
-    report.js("document.querySelector('#evidence-links [data-trial]').click()")
+    report.js("document.querySelector('#evidence-links a + a').click()")
     report.until("return Math.abs(document.getElementById('why').getBoundingClientRect().top) < 2")
     assert report.js("return document.querySelector('#evidence svg').checkVisibility()")
     assert "Why Cassandra" in text_of(report, "evidence-text")
     assert " s]" in text_of(report, "evidence-text")
-    choose(report, "trial-pick", "MySQL")
+    choose(report, "trial", "MySQL")
     assert text_of(report, "evidence-text") == ""
 
 
 def test_the_table_searches_for_each_word_and_sorts_durations_by_length(report):
     list_all_trials(report)
     assert [search(report, it) for it in ("zookeeper 21", " MySQL ", "*")] == [48, 96, 0]
+    verdicts = [search(report, it) for it in ("invalid", "valid")]
+    assert 0 < verdicts[0] == 288 - verdicts[1]
     assert search(report, "zookeeper 21 15") == 3
     report.js("document.querySelectorAll('#trials-table th')[2].click()")
     assert [row["duration"] for row in report.js(TABLE)] == ["5s", "20s", "60s"]
@@ -166,13 +277,13 @@ def test_the_tables_print_numbers_as_the_terminal_does(report, results):
     )
     cassandra = dict(zip(head, last))
     assert cassandra["lost writes"] == "0"
-    assert int(cassandra["overwritten"]) > 0
+    assert re.fullmatch(r"\d+\[[\d.]+, [\d.]+\]", cassandra["overwritten"])
 
 
 @pytest.mark.parametrize("name", ["report", "plot", "over-time"])
 def test_every_control_can_be_tapped_and_the_values_can_be_read_on_a_phone(browser, results, name):
     visit(browser, results.path / f"{name}.html", 360)
-    browser.js(UNFOLD + "document.querySelector(\"#run a[href='#trials']\")?.click()")
+    browser.js(UNFOLD + "document.querySelector(\"#run a[data-link='#trials']\")?.click()")
     assert browser.js(MISSED) == []
     assert browser.js("return document.documentElement.scrollWidth") == 360
     assert "100%" in browser.js("return document.querySelector('.values table').innerText")
@@ -180,7 +291,7 @@ def test_every_control_can_be_tapped_and_the_values_can_be_read_on_a_phone(brows
 
 def test_a_definition_is_on_the_screen_of_a_phone(browser, results):
     visit(browser, results.path / "report.html", 360)
-    browser.js("document.querySelector(\"a[href='#def-linearizable']\").click()")
+    browser.js("document.querySelector(\"a[data-link='#def-linearizable']\").click()")
     cells = "[...document.getElementById('def-linearizable').cells]"
     assert browser.js(f"return {cells}.every(it => it.getBoundingClientRect().right <= 360)")
 

@@ -201,9 +201,9 @@ def test_every_plotted_metric_is_defined_and_every_figure_links_to_its_trials(
         found = definition_of(name)
         assert found is not None and f"id='def-{found.measure}'" in text, name
     assert all("data-rows=" in figure for figure in extract_embedded_data(text)["metrics"])
-    for name in ("answer", "numbers"):
+    for name, link in (("answer", "data-rows="), ("numbers", "#trials&amp;label=")):
         section = text[text.index(f"<section id={name}>") :]
-        assert "data-rows=" in section[: section.index("</section>")]
+        assert link in section[: section.index("</section>")]
     assert len({one.measure for one in DEFINITIONS}) == len(DEFINITIONS)
 
 
@@ -236,12 +236,7 @@ def test_the_summary_table_shows_the_selected_partition_with_confidence_interval
     assert cells[0] == "|0 of 3 trials|"
     assert "41%||[39%, 43%]|" in cells  # 0.40, 0.41, 0.42: s = 0.01, t(2) = 4.3027
     assert len(cells) == 6 and "more metrics</summary>" in section
-    pick = {"label": "ap", "nodes": "5", "duration": "20s"}
-    assert html_json(json.dumps({"pick": pick})) in line
-
-
-def html_json(plain: str) -> str:
-    return plain.replace('"', "&quot;")
+    assert "#trials&amp;label=ap&amp;nodes=5&amp;duration=20s'" in line
 
 
 def test_the_report_checks_the_trials_for_cap_theorem_counterexamples(
@@ -288,7 +283,7 @@ def test_the_replay_command_contains_the_exact_scenario_of_the_trial(
 def test_the_table_keeps_a_replay_command_per_grid_point_with_a_seed_placeholder(text: str) -> None:
     replay = extract_embedded_data(text)["rows"]["columns"]["replay"]
     assert len(replay["words"]) == 18  # three policies, two sizes, three lengths
-    assert all(word.startswith("capray run --seed {seed} --toml") for word in replay["words"])
+    assert all(word.startswith("capray run --seed {seed} --all --toml") for word in replay["words"])
 
 
 def test_the_replay_command_is_taken_from_the_row_and_never_guessed() -> None:
@@ -542,7 +537,7 @@ def test_a_duration_is_disabled_while_the_selected_cluster_size_has_no_such_tria
 def test_clicking_a_database_shows_its_per_second_timeline(opened: Browser) -> None:
     for label in ("server", "cp"):
         opened.point(
-            *opened.middle(f"document.querySelector('#dots [data-store={label}]')"),
+            *opened.middle(f"document.querySelector('#dots [data-configuration={label}]')"),
             click=True,
         )
         opened.until(
@@ -570,7 +565,7 @@ def test_anchor_links_scroll_to_their_targets(browser: Browser, page: Path) -> N
     browser.open("about:blank")
     drawn_in(browser, page)
     for anchor in ("trials", "def-linearizable"):
-        browser.js(f"document.querySelector(\"a[href='#{anchor}']\").click()")
+        browser.js(f"document.querySelector(\"a[data-link='#{anchor}']\").click()")
         browser.until(at_top.format(anchor))
         time.sleep(0.2)  # what is near now is made
         assert browser.js(at_top.format(anchor)), anchor
@@ -640,7 +635,7 @@ def test_a_click_on_a_point_shows_its_trials(opened: Browser) -> None:
     assert label == "ap" and place == ["3", "20s"]
     opened.js("document.querySelectorAll('#trials-table tbody tr')[1].click()")
     assert opened.js("return document.getElementById('replay-command').textContent").startswith(
-        "capray run --seed 1 --toml"
+        "capray run --seed 1 --all --toml"
     )
     assert opened.errors() == []
 
@@ -649,8 +644,6 @@ def test_the_table_sorts_filters_pages_and_follows_links(opened: Browser) -> Non
     matching = "return document.getElementById('matching').textContent"
     opened.js("document.getElementById('trials').scrollIntoView()")
     opened.until(matching)
-    assert opened.js(matching).startswith("9 of 54")  # those of the cut that the page speaks of
-    opened.js("document.getElementById('reset').click()")
     assert opened.js(matching) == "54 of 54 trials, page 1 of 3"
     opened.js("document.getElementById('after').click()")
     assert opened.js(matching).endswith("page 2 of 3")
@@ -668,10 +661,10 @@ def test_the_table_sorts_filters_pages_and_follows_links(opened: Browser) -> Non
     assert opened.js(matching).startswith("18 of 54")
     show_further_metrics(opened)
     point = "document.querySelector('#chosen-metric [data-rows]')"
-    opened.js(f"{point}.dispatchEvent(new MouseEvent('click', {{bubbles: true}}))")
-    assert opened.js(matching).startswith("3 of 54")
+    opened.point(*opened.middle(point), click=True)
+    assert int(opened.js(matching).split()[0]) <= 6  # The points of both sizes can coincide.
     opened.js("document.getElementById('reset').click()")
-    opened.js("document.querySelector('#numbers [data-rows]').click()")
+    opened.js("document.querySelector('#numbers td a').click()")
     assert opened.js(matching).startswith("3 of 54")
     assert opened.errors() == []
 
@@ -681,7 +674,7 @@ def test_single_trials_are_drawn_when_chosen(opened: Browser) -> None:
     reached(opened, "timeline")
     strokes = "return ['timeline', 'spacetime'].map(id => document.querySelectorAll('#' + id + ' .scatterlayer .trace').length)"
     opened.until(strokes.replace("return", "return Math.min(...") + ") > 1")
-    opened.js("const p = document.getElementById('trial-pick'); p.value = '1'; p.onchange()")
+    opened.js("const p = document.getElementById('trial'); p.value = '1'; p.onchange()")
     opened.until(
         "return document.getElementById('timeline').previousElementSibling.textContent.includes('server')"
     )

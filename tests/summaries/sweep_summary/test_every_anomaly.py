@@ -1,6 +1,5 @@
 """Every summary mentions every kind of anomaly, and a comparison with a clean trial fails."""
 
-import html
 import re
 import sys
 from pathlib import Path
@@ -141,10 +140,10 @@ def summarize_sweep(results: capray.Results) -> dict[str, str]:
     rows, manifest = results.ordered(), results.manifest()
     named = normalize_rows(add_display_names(rows, manifest))
     overview = build_sweep_overview(named, manifest)
-    pieces, opening = overview.pieces, overview.summary.opening
+    opening = overview.summary.opening
     return {
         "sweep": " ".join(it for it in opening if isinstance(it, str)),
-        "report": html.unescape(next(iter(pieces.values()))["heading"]),
+        "report": overview.sentence,
         "caption": capray.plot_curves(results, metrics=["messages"]).caption,
         "notebook": re.split("</p>", results._repr_html_() or "")[0],
     }

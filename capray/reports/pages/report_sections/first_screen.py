@@ -145,8 +145,7 @@ class SweepOverview(NamedTuple):
             return {}
         by_size: dict[int, dict[str, Any]] = {}
         for (nodes, length), pieces in self.pieces.items():
-            at = by_size.setdefault(nodes, {"lengths": {}})
-            at["lengths"][length] = {"said": format_partition_duration(length), "pieces": pieces}
+            by_size.setdefault(nodes, {})[length] = pieces
         return {"points": by_size}
 
 
@@ -199,7 +198,6 @@ def build_sweep_overview(
         point_rows = rows_of_point(rows, nodes, length)
         pieces[nodes, length] = {
             **(_pieces_of(partition) if has_bars else {}),
-            "heading": escape(summary.heading),
             "numbers-at": render_summary_table(point_rows, partition),
         }
     return SweepOverview(partitions, pieces, shown, summary, over_time, has_bars)

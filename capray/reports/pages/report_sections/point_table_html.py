@@ -1,6 +1,7 @@
 """Render the table of a sweep's points and its notes for the report."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from html import escape
 from itertools import groupby
 
@@ -46,17 +47,29 @@ def _render_effects(table: PointTable) -> str:
 
 def _render_table(table: PointTable, head: Sequence[TableRow]) -> str:
     columns = table.columns
+    whole_row = {"class": "", "colspan": str(len(columns))}
     rows: list[TableRow] = []
     for name, indexes in table.sections():
         rows.append(
-            [TableCell(name, tag="th", attributes={"class": "", "colspan": str(len(columns))})]
+            [TableCell(html=f"<span>{escape(name)}</span>", tag="th", attributes=whole_row)]
         )
         rows += [
-            [_render_cell(column.cells[index], column.is_text) for column in columns]
+            _mark_places([_render_cell(it.cells[index], it.is_text) for it in columns], table)
             for index in indexes
         ]
     align = "".join("<" if column.is_text else ">" for column in columns)
+    head = [_mark_places(row, table) for row in head]
     return DisplayTable(rows, head, align).html("points")
+
+
+def _mark_places(row: TableRow, table: PointTable) -> TableRow:
+    """Mark the cells that name a row's point, which stay in view when the table scrolls."""
+    cells = [TableCell(it) if isinstance(it, str) else it for it in row]
+    for number, axis in enumerate(table.axes):
+        kind = "place" if axis.is_text else "n place"
+        cell = cells[number]
+        cells[number] = replace(cell, attributes={**cell.attributes, "class": kind})
+    return cells
 
 
 def _heading(column: PointColumn) -> str:

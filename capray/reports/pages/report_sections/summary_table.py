@@ -4,7 +4,6 @@ The table covers one cluster size and one partition duration. The main metrics a
 others are in a folded second table.
 """
 
-import json
 from collections.abc import Sequence
 from html import escape
 
@@ -14,6 +13,7 @@ from capray.common.theme import format_count
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.readings import explain_bounds, mark_bound
+from capray.reports.pages.html import link_to
 from capray.reports.pages.report_sections.labels_and_captions import (
     MeasureColumn,
     definition_of,
@@ -113,11 +113,8 @@ def _truth(configuration: DatabaseSummary, summary: PartitionSummary, trials: Se
     text = f"{valid:,} of {format_count(checked, 'trial')}" if checked else "not checked"
     if 0 < checked < len(trials):
         text += f", {len(trials) - checked} unknown"
-    length = str(trials[0]["duration"])
-    wanted = {
-        "pick": {"label": configuration.label, "nodes": str(summary.nodes), "duration": length}
-    }
-    return f"<a href='#trials' data-rows='{escape(json.dumps(wanted))}'>{text}</a>"
+    place = {"nodes": summary.nodes, "duration": trials[0]["duration"]}
+    return link_to("trials", text, label=configuration.label, **place)
 
 
 def _cell(configuration: DatabaseSummary, column: MeasureColumn, rows: Sequence[Row]) -> str:
@@ -129,7 +126,7 @@ def _cell(configuration: DatabaseSummary, column: MeasureColumn, rows: Sequence[
     is_stale = anomaly_kind_of(column.column) is Anomaly.STALE_READS and column.how == "share"
     if is_stale and not stale_reads_apply(rows):
         return escape(format_stale_reads(configuration))
-    if column == OVERWRITTEN and configuration.overwrites:
+    if column == OVERWRITTEN and configuration.overwrites and not configuration.discarded_counts:
         return escape(format_overwritten_count(configuration))
     is_loss = metric and metric.kind is Anomaly.LOST_WRITES
     if is_loss and not any(map(is_loss_measurable, rows)):
@@ -149,7 +146,7 @@ def _estimated(column: MeasureColumn, rows: Sequence[Row]) -> str:
         return escape(missing.note(column.column, separator="\n")).replace("\n", "<br>")
     if estimate is None:
         return "\N{EN DASH}"
-    is_loss = column.column == "lost_writes"
+    is_loss = column.column in ("lost_writes", OVERWRITTEN.column)
     mean = format_mean_count(estimate.mean) if is_loss else show_value(estimate.mean, column.how)
     mean = mark_bound(mean, read_point(rows, column.column).kind)
     below = []

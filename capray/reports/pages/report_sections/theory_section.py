@@ -34,10 +34,10 @@ replicas that it needs, so check which links the partition blocked.</p>"""
 def theorem_section(tidied: Sequence[Row], manifest: Manifest, shown: tuple[int, str]) -> Section:
     """Return the folded section on the CAP theorem, for the cluster size and duration `shown`."""
     own = [row for row in tidied if (row["nodes"], row["duration"]) == shown]
-    body = render_theorem_verdict(tidied, deadline_of(manifest)) + render_expectations(
-        own, manifest
-    )
-    return collapsible_section("theorem", "The CAP theorem", body)
+    expectations = render_expectations(own, manifest)
+    body = render_theorem_verdict(tidied, deadline_of(manifest)) + expectations
+    inside = "what it predicts for each configuration" if expectations else ""
+    return collapsible_section("theorem", "The CAP theorem", body, inside)
 
 
 def render_theorem_verdict(tidied: Sequence[Row], deadline_us: int) -> str:

@@ -26,13 +26,13 @@ from capray.plotting.single_trial.timeline import build_timeline_dict
 from capray.plotting.single_trial.violation import draw_violation
 from capray.record.record import Record
 from capray.reports.pages.figure_html import adapt_for_phone, split_off_title
-from capray.reports.pages.html import Section, as_json, height_of
+from capray.reports.pages.html import Section, as_json, height_of, link_to
 
 TRIAL_BYTES = 5_000_000  # before compression, which leaves less than a third
 KEPT = 32  # the number of cached trials, because a running sweep's report is redrawn often
 SECTION = """
 <section id=single><h2>{heading}</h2>{notes}
-<div class=controls{hidden}><label>Show <select id=trial-pick>{options}</select></label></div>
+<div class=controls{hidden}><label>Show <select id=trial>{options}</select></label></div>
 <div id=trial-notes>{trial_notes}</div>
 <div class=desk id=strips>{wide}</div><div class=phone id=strips-narrow>{narrow}</div>
 {closer}{note}</section>"""
@@ -50,7 +50,6 @@ style='--high:{high}px;--high-narrow:{low}px'></div></div>"""
 NOTE = "<p class='check bad'>{note}</p>"
 EVIDENCE = {"evidence": True, "evidence-narrow": False}  # element id -> is it the wide one?
 LEFT = "<p class=faint>These trials are left out to keep the page small: {titles}.</p>"
-WHY_LINK = "<a href='#why' data-trial={index}>Why was {title} not linearizable?</a>"
 WHY = """
 <details><summary>Why {title} was not linearizable, as text</summary><pre>{text}</pre></details>"""
 
@@ -135,7 +134,7 @@ def trial_section(
     )
     data = {name: text for page in pages.values() for name, text in page.data.items()}
     links = [
-        WHY_LINK.format(index=i, title=escape(shown[i].title))
+        link_to("why", f"Why was {shown[i].title} not linearizable?", trial=i)
         for i in sorted(pages)
         if pages[i].strips.get("evidence")
     ]

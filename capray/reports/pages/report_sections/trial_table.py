@@ -14,9 +14,11 @@ from capray.measures.findings import unit_of
 from capray.measures.measure import WINDOW_COUNTS
 from capray.reports.pages.html import Section, collapsible_section
 from capray.reports.pages.page_commands import (
+    REPLAYS,
     build_replay_template,
     describe_replays,
     list_replay_templates,
+    with_printed_digest,
 )
 from capray.reports.pages.report_sections.inexact_cells import INEXACT_CELLS, word_inexact_cells
 from capray.reports.pages.report_sections.labels_and_captions import (
@@ -38,7 +40,7 @@ SECTION = """
 the command that replays it. A metric covers the whole trial unless its name has a phase, such as
 "during". A value with + or &gt; is a lower bound, one with &lt;= is an upper bound, and n/a is
 unknown.{note}</p>
-<div class=controls><span id=pickers></span><select id=cut aria-label=Partition>
+<div class=controls><span id=pickers></span><select id=partition-kind aria-label=Partition>
 <option value=''>with or without a partition</option><option value=healthy>no partition</option>
 <option value=partitioned>partition longer than the timeout</option></select>
 <input id=find type=search placeholder=Search aria-label=Search>
@@ -101,8 +103,12 @@ def table_of_results(
         rows += own
         labels = (row.get("label") or row.get("policy") for row in own)
         replaced["label"] += (label_in_result(str(it), result) if result else it for it in labels)
-        replaced["replay"] += list_replay_templates(own, manifest)
-        replaced["replay_note"] += [describe_replays(own, manifest, bool(stand_for))] * len(own)
+        introduction = describe_replays(own, manifest, bool(stand_for))
+        commands = list_replay_templates(own, manifest)
+        replaced["replay"] += (
+            map(with_printed_digest, commands) if introduction == REPLAYS else commands
+        )
+        replaced["replay_note"] += [introduction] * len(own)
     packed, left = packed_columns(rows, **replaced)
     coordinates = [name for name in COORDINATES if name in packed]
     meta = {

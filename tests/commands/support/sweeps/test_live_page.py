@@ -85,7 +85,7 @@ def test_partial_report_covers_every_policy_and_shows_the_progress(half: Path) -
     said = "4 of 8 trials: the sweep is running. Every point has a trial, and more seeds"
     assert status_of(drawer.page).startswith(said)
     assert re.search(r"<html lang=en data-renew=[1-9]\d* data-written=\d+>", text)
-    assert ">one<" in text and ">two<" in text and "<select id=trial-pick>" in text
+    assert ">one<" in text and ">two<" in text and "<select id=trial>" in text
     assert len(drawer.records) == 2
 
 
