@@ -18,7 +18,7 @@ class AddonHook(Enum):
     LESSON = "capray.addons.play.report_sections:render_lesson"
     STORY_SECTION = "capray.addons.play.report_sections:build_story_section"
     WHY_SECTION = "capray.addons.why.report_section:render_why_section"
-    PROMISES_LINEARIZABILITY = "capray.addons.searching.default_claims:promises_linearizability"
+    PROMISES_LINEARIZABILITY = "capray.addons.guarantees.promised:promises_linearizability"
     PBS_FIGURES = "capray.addons.builtin_studies.pbs.page:figures"
     PBS_REPORT = "capray.addons.builtin_studies.pbs.page:draw"
 

@@ -2,19 +2,19 @@
 
 A guarantee depends on the policy's settings and on the faults in a schedule. Each database states
 its guarantees in its part `guarantees` (see `capray.addons.guarantees.database_guarantees`), whose
-documented configurations are called rungs. This module picks the rung closest to the settings, lets
-the database adjust it, and turns the result into the claims for one schedule.
+documented configurations are called rungs. This module lets the database adjust the rung closest to
+the settings, and turns the result into the claims for one schedule.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 from capray.addons.guarantees.database_guarantees import (
     LIVENESS,
-    STRICTEST,
     PromiseEntry,
     guarantees_of,
 )
+from capray.addons.guarantees.promised import find_closest_entry, find_fault_groups, list_unclaimed
 from capray.addons.guarantees.trial_levels import LEVELS
 from capray.addons.searching.claims import CLAIMS
 from capray.addons.searching.finished_trial import FinishedTrial
@@ -24,7 +24,7 @@ from capray.errors import warn_input
 from capray.policies.common.transactions.settings import SessionSettings
 from capray.policies.profiles import profile_of
 from capray.replica.messages import Settings
-from capray.replica.replica import Replica, majority
+from capray.replica.replica import Replica
 from capray.scenario.links import disk_preset, link_preset
 from capray.scenario.parse_settings import settings_of
 from capray.scenario.scenario import Scenario
@@ -46,14 +46,9 @@ class Promises:
         for note in describe_uninherited_guarantees(policy):
             warn_input(note)
         self.guarantees = guarantees_of(profile_of(policy))
-        rungs = self.guarantees.documented
         self.policy = policy.name
         self.transacts = isinstance(settings, SessionSettings)
-        self.nearest = PromiseEntry("", {"": STRICTEST})
-        if rungs:
-            names = {name for rung in rungs for name in rung.settings}
-            rung = min(rungs, key=lambda it: _differences(policy, settings, it.settings, names))
-            self.nearest = PromiseEntry(rung.name, rung.claims)
+        self.nearest = find_closest_entry(policy, settings)
         self._default_entry = self._line(settings, Scenario().nodes)
         self.line, self.claims, *_ = self._default_entry
 
@@ -76,7 +71,7 @@ class Promises:
         if self.promises_only_recovery(scenario):
             return (RECOVERS,)
         line = self._line(scenario.policy_settings, scenario.nodes)
-        groups = _groups(scenario, line.hosts or majority(scenario.nodes))
+        groups = find_fault_groups(scenario, line)
         guarantees = [line.claims.get(group) or line.claims[""] for group in groups]
         weakest = max(guarantees, key=lambda claim: _rank(claim.level)).level
         level = (weakest,) if weakest in CLAIMS else ()
@@ -95,9 +90,7 @@ class Promises:
         recovery = (RECOVERS,) if scenario.until_settled else ()
         claims = (*recovery, *of_replicas, *held, *self._locks(scenario), *ALWAYS, *majority_)
         claims = self.guarantees.revise_claims(claims, line, scenario)
-        unclaimed = line.unclaimed
-        if groups & {"crash", "crash-all-hosts"}:
-            unclaimed += line.unclaimed_after_restart
+        unclaimed = list_unclaimed(line, groups)
         return tuple(name for name in claims if name not in unclaimed)
 
     def promises_only_recovery(self, scenario: Scenario) -> bool:
@@ -136,11 +129,6 @@ class Promises:
         return self.guarantees.survives_minority_loss and not is_given_up
 
 
-def promises_linearizability(scenario: Scenario) -> bool:
-    """Return whether a scenario's policy, with its settings, is linearizable under its faults."""
-    return "linearizable" in Promises(scenario.policy_class, scenario.settings).of(scenario)
-
-
 def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[str, ...]:
     """Return the claims for a workload of transactions (PostgreSQL 15 manual, section 13.2).
 
@@ -156,31 +144,3 @@ def _of_transactions(scenario: Scenario, level: str, lossless: bool) -> tuple[st
 
 def _rank(level: str) -> int:
     return LEVELS.index(level) if level in LEVELS else len(LEVELS)
-
-
-def _groups(scenario: Scenario, enough: int) -> set[str]:
-    """Return the fault groups of a scenario, which always include "healthy".
-
-    A crash of all hosts at once is in the group "crash-all-hosts" instead of "crash". If at least `enough`
-    hosts crash in separate faults, both groups apply.
-    """
-    nodes, dead = scenario.nodes, 0
-    groups = {"healthy"}
-    for fault in scenario.faults:
-        kind = fault.what
-        hosts = len(fault.nodes) or 1 if kind.loses_unsynced_writes else 0
-        dead += hosts
-        groups.add("crash-all-hosts" if hosts == nodes > 1 else kind.guarantee_group)
-    return groups | ({"crash-all-hosts"} if dead >= enough else set())
-
-
-def _differences(
-    policy: type[Replica], settings: Settings, known: Mapping[str, Any], names: Iterable[str]
-) -> int:
-    """Count the settings in `names` on which a rung differs from `settings`, except durations."""
-    theirs = settings_of(policy, dict(known))
-    return sum(
-        getattr(settings, name) != getattr(theirs, name)
-        for name in names
-        if hasattr(settings, name)
-    )

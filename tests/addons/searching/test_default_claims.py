@@ -2,10 +2,12 @@
 
 import pytest
 
+from capray.addons.guarantees.promised import promises_linearizability
 from capray.addons.searching.default_claims import Promises
 from capray.addons.searching.evaluate import run, run_and_check_claim
 from capray.addons.searching.generate import parse_scenario_quietly
-from capray.policies import load
+from capray.policies import POLICIES, load
+from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 
 FAULTS = {
@@ -173,3 +175,11 @@ def test_a_kafka_partition_may_stay_offline_only_while_its_last_in_sync_replica_
 
     assert is_excused("5s crash-process B for 25s\n5s crash-process C for 25s")
     assert not is_excused("")
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_a_summary_and_the_search_agree_on_who_promises_linearizability(policy):
+    for faults in ([], [{"shape": "majority", "at": "1s"}], [{"kind": "crash-host", "at": "1s"}]):
+        scenario = from_dict({"policy": policy, "nodes": 3, "faults": faults})
+        claims = Promises(scenario.policy_class, {}).of(scenario)
+        assert promises_linearizability(scenario) == ("linearizable" in claims)
