@@ -1,8 +1,9 @@
 """`capray reproduce`: rerun the trials of a results directory and compare them with the stored
 rows.
 
-The results are reproduced if the digest and every stored value are identical, apart from wall-clock
-times and the last digits of custom metrics. The trials run in a temporary directory, so the stored
+The results are reproduced if the stored rows match their digest, and every stored value is identical,
+apart from wall-clock times and the last digits of custom metrics. A metric that capray has gained
+since does not count. The trials run in a temporary directory, so the stored
 results are not modified. The option `--check` of a sweep does the same, after it has checked that
 the sweep describes the stored trials.
 """
@@ -27,15 +28,17 @@ import msgspec
 
 from capray.commands.terminal.rerun_differences import print_differences
 from capray.common.plain_data import Row
-from capray.errors import InputError, invalid_value, quote
+from capray.errors import InputError, invalid_value, print_note, quote
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.stored_records import is_real
+from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
 from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.running.trial_rows import rerun_row
+from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.defaults import has_former_defaults
 from capray.sweep.storage.migration.resuming import (
@@ -55,11 +58,10 @@ from capray.sweep.validity.matching import (
     find_changed_defaults,
 )
 from capray.sweep.validity.provenance import (
-    METRICS_REVISION,
     build_provenance,
 )
 from capray.sweep.validity.row_comparison import (
-    compare_with_rerun,
+    compare_by_stored_columns,
     differs_in_last_digits,
     has_custom_metrics,
     note_last_digits,
@@ -73,6 +75,7 @@ if TYPE_CHECKING:
     from capray.reports.pages.stored_answer import ScriptAnswer
 
 MOST_SHOWN = 100  # the most differences that --json lists
+WHOLE_ROW = "(row)"  # A difference has this column if only one side has the trial.
 SETTLING_CORRECTION = (
     'A sweep without `after` now runs each trial until the cluster has settled. Set after = "20s" '
     "for the former length."
@@ -216,13 +219,21 @@ def _report_rerun(
     `may_be_longer` says that the new trials ran until they had settled, unlike the stored trials.
     `check_answer` is called only if the trials are equal.
     """
-    differences = list(row_differences(stored, rows, manifest.get(METRICS_REVISION, 0)))
-    new_digest = digest(rows)
-    # A user's column that has a built-in metric's name was hashed under that name until 0.14.0.
-    is_equal = not differences and manifest["digest"] in (new_digest, digest(stored))
-    if _differ_only_in_last_digits(manifest, stored, differences):
+    revision, has_user_metrics = (
+        revisions_of(manifest).metrics,
+        has_custom_metrics(manifest["spec"]),
+    )
+    differences = list(row_differences(stored, rows, revision, has_user_metrics))
+    stored_digest = digest_of_file(stored.path)
+    # Equal rows have the stored digest by its own rules, whatever columns the rerun adds.
+    new_digest = digest(rows) if differences else stored_digest
+    is_intact = stored_digest == manifest["digest"]
+    is_equal = is_intact and not differences
+    if is_intact and _differ_only_in_last_digits(manifest, differences):
         note_last_digits(difference["column"] for difference in differences)
         is_equal = True
+    if is_equal:
+        _note_new_columns(stored, rows)
     corrections = _find_corrections(manifest, stored, differences, may_be_longer)
     answer_change = check_answer() if is_equal else None
     has_other_answer = bool(answer_change and answer_change.fails)
@@ -232,7 +243,7 @@ def _report_rerun(
             "directory": str(directory),
             "equal": is_equal,
             "digest": manifest["digest"],
-            "digest_there": digest(stored),
+            "digest_there": stored_digest,
             "digest_now": new_digest,
             "trials": len(rows),
             "differing": len(differences),
@@ -249,7 +260,7 @@ def _report_rerun(
         how = "apart from last digits, stored" if differences else "exactly,"
         print(f"{directory}: equal: {subject} reproduced {how} digest {manifest['digest']}")
     else:
-        reason = _describe_mismatch(manifest["digest"], digest(stored), new_digest)
+        reason = _describe_mismatch(manifest["digest"], stored_digest, new_digest)
         print(f"{directory}: DIFFERS: {reason}")
         print_differences(differences, chain(stored, rows))
         _print_corrections(corrections, manifest)
@@ -258,15 +269,22 @@ def _report_rerun(
     return 0 if is_equal else 1
 
 
-def _differ_only_in_last_digits(
-    manifest: Manifest, stored: LazyRows, differences: Sequence[dict[str, Any]]
-) -> bool:
-    """Return whether the stored rows are intact, and only their custom metrics are rounded otherwise."""
+def _note_new_columns(stored: Iterable[Row], rows: Iterable[Row]) -> None:
+    """Name the columns of the rerun that were not compared. Both have the same trials in order."""
+    if added := sorted(
+        {name for old, new in zip(stored, rows) for name in new.keys() - old.keys()}
+    ):
+        print_note(
+            f"The stored trials lack {join_first_names(added)}, so the check leaves that out."
+        )
+
+
+def _differ_only_in_last_digits(manifest: Manifest, differences: Sequence[dict[str, Any]]) -> bool:
+    """Return whether the rows differ, but only in the rounding of their custom metrics."""
     return (
         bool(differences)
         and has_custom_metrics(manifest["spec"])
         and all(differs_in_last_digits(it["column"], it["there"], it["now"]) for it in differences)
-        and digest(stored) == manifest["digest"]
     )
 
 
@@ -277,8 +295,6 @@ def _describe_mismatch(in_manifest: str, of_stored_rows: str, of_new_rows: str) 
             "the stored rows do not match the digest in manifest.json, so the rows or the manifest "
             "were edited after they were written"
         )
-    if of_new_rows == in_manifest:
-        return "the stored rows have other values than the rerun, in columns outside the digest"
     return f"the stored digest is {in_manifest}, and the new digest is {of_new_rows}"
 
 
@@ -292,7 +308,7 @@ def _find_corrections(
     has_scenarios = manifest["kind"] in ("sweep", "run")
     found = []
     for row in stored if changed else ():
-        if columns := changed.get(row["key"]):
+        if (columns := changed.get(row["key"])) and WHOLE_ROW not in columns:
             scenario = scenario_of_row(manifest, row) if has_scenarios else None
             applying = find_corrections(
                 revisions_of(manifest), CURRENT_REVISIONS, scenario, columns, [row]
@@ -325,7 +341,9 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
         return
     spec = manifest["spec"]
     policies = [variant["policy"] for variant in spec.get("variants", [spec.get("scenario", {})])]
-    remedy = f"set PYTHONPATH={shlex.quote(str(directory / SOURCES))} to use the stored code"
+    # A script's own folder precedes PYTHONPATH, so only `capray reproduce` can use the stored code.
+    sources, results = (shlex.quote(str(it)) for it in (directory / SOURCES, directory))
+    remedy = f"run `PYTHONPATH={sources} capray reproduce {results}` to use the stored code"
     try:
         current = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
@@ -391,12 +409,12 @@ def _rerun_single_trial(manifest: Manifest, engine: str, address: str | None) ->
 
 
 def row_differences(
-    there: Iterable[Row], now: Iterable[Row], revision: int = 0
+    there: Iterable[Row], now: Iterable[Row], revision: int = 0, has_user_metrics: bool = False
 ) -> Iterator[dict[str, Any]]:
     """Yield the values that differ between stored and recomputed rows, except wall-clock times.
 
     Both sequences must be sorted by key. A row that only one of them has is a single difference.
-    A new column is ignored only if its metric is newer than the stored rows' `revision`.
+    `compare_by_stored_columns` says which columns count that only the recomputed row has.
     """
     both = merge(
         ((str(row["key"]), 0, row) for row in there),
@@ -410,7 +428,7 @@ def row_differences(
         new = by_side.get(1)
         if old is None or new is None:
             words = ("present" if entry else "absent" for entry in (old, new))
-            yield {"key": key, "column": "(row)", **dict(zip(("there", "now"), words))}
+            yield {"key": key, "column": WHOLE_ROW, **dict(zip(("there", "now"), words))}
             continue
-        for change in compare_with_rerun(old, new, revision):
+        for change in compare_by_stored_columns(old, new, has_user_metrics, revision):
             yield {"key": key, **change._asdict()}

@@ -1,9 +1,9 @@
 """The words that stored files have for things that are called otherwise everywhere else.
 
-Result rows and their digests keep the names under which a metric was first stored. Saved stories
-and sweep specifications can contain those names too, and older words for steps and claims. Each table maps a stored name to the current
-one. `sweep/storage/stored_columns.py` applies the table of metrics to rows. The tables are not in
-that package, because the reader of stories may not import it.
+The result rows of format 1 have the names under which a metric was first stored. Saved stories and
+sweep specifications can contain those names too, and older words for steps and claims. Each table maps
+a stored name to the current one. `sweep/storage/migration/rows.py` applies the table of metrics to
+rows. The tables are not in that package, because the reader of stories may not import it.
 """
 
 import re
@@ -55,7 +55,6 @@ FAILURES = {
     "unanswered": "unavailable",
     "discarded": "discarded-writes",
 }
-_STORED_METRICS = {current: stored for stored, current in METRICS.items()}
 
 
 def current_metric_name(name: str) -> str:
@@ -74,15 +73,6 @@ def current_condition(condition: str) -> str:
     ('write_outage<3s', 'newcomer holds x = 1')
     """
     return re.sub(r"^\s*(\w+)(?= *[<>=!])", lambda it: current_metric_name(it[1]), condition)
-
-
-def stored_metric_name(name: str) -> str:
-    """Replace a metric's current name at the start of `name` with its stored name.
-
-    >>> stored_metric_name("write_outage_us")
-    'gap_write_us'
-    """
-    return _replace_start(name, _STORED_METRICS)
 
 
 def _replace_start(name: str, table: Mapping[str, str]) -> str:

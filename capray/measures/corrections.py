@@ -476,21 +476,22 @@ CORRECTIONS = (
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
-# For a revision, the latest `since` date of the metrics that all its results could have.
-NEWEST_METRICS = {
-    3: "2026-12-29",
-    5: "2026-12-31",
-    6: "2026-12-31",
-    10: "2027-01-04",
-    11: "2027-01-05",
+# A row has the columns of these metrics only if they cast doubt on another value. Each metric maps to
+# the first revision at which all results could have it.
+RARE_METRICS = {
+    "unsettled": 3,
+    "never_worked": 5,
+    "loss_reaches_start": 10,
+    "outage_lower_bound": 10,
+    "requests_to_resolve": 10,
+    "unchecked_writes": 10,
 }
 
 
 def is_known_at_revision(column: str, revision: int) -> bool:
-    """Return whether the metric of `column` already existed at this `revision` of the metrics.
+    """Return whether a row of this `revision` lacks a rare column only because it did not apply.
 
-    If so, a row of that revision lacks the column only because it did not apply to the trial.
+    Any other column that a row lacks may be newer than the row.
     """
-    dates = [date for first, date in NEWEST_METRICS.items() if first <= revision]
     definition = definition_of(column)
-    return bool(dates and definition and definition.since <= max(dates))
+    return bool(definition and RARE_METRICS.get(definition.measure, revision + 1) <= revision)

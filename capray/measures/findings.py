@@ -13,6 +13,7 @@ from capray.measures.definition import Anomaly
 from capray.measures.directions import is_anomaly_total
 from capray.measures.measure import definition_of
 from capray.measures.readings import (
+    Doubt,
     Metrics,
     is_flag_of_bound,
     is_needed_for_readings,
@@ -157,5 +158,7 @@ def _is_finding(row: Metrics, column: str, kind: Anomaly) -> bool:
 
 
 def _is_loss_known(row: Metrics) -> bool:
+    if read(row, "lost_writes").doubts.keys() == {Doubt.NO_EVIDENCE}:
+        return True  # No write was acknowledged, so none was lost.
     lost = read(row, "lost_writes", needs_evidence=False)
     return not lost.doubts and (lost.exact is not None or row.get("transfers_lost") is not None)

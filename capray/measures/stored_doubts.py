@@ -2,7 +2,7 @@
 
 A study that computes its own metrics lacks the usual flag columns that `readings.read` consults,
 such as `unsettled_loss`. It stores those flags together in the column `STORED_DOUBTS`, so that they
-cannot collide with its own columns. No digest covers that column.
+cannot collide with its own columns.
 """
 
 from collections.abc import Mapping

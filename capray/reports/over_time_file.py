@@ -196,7 +196,7 @@ def plot_over_time(
     the fewest nodes, and an HTML page has a menu of the cluster sizes.
 
     The plotted trials are replayed if their stored counts do not fit `window`. They are also
-    replayed if they have no counts, as in results from before version 0.11.0.
+    replayed if they have no counts.
 
     For records, only `window` and `title` apply.
 

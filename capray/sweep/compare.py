@@ -73,8 +73,13 @@ from capray.sweep.comparison.trial_lengths import (
     with_failed_requests,
 )
 from capray.sweep.comparison.verdicts import is_damage, is_tolerated
-from capray.sweep.results import Results, require_coordinate_columns, resolve_metric_column
+from capray.sweep.results import (
+    Results,
+    require_coordinate_columns,
+    resolve_metric_column,
+)
 from capray.sweep.running.adaptive_seeds import standard_metric_names
+from capray.sweep.storage.digest_check import describe_digest_mismatch
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
@@ -438,7 +443,7 @@ def compare_results(
     only_seeds_differ = (
         is_paired and not trials.differing and _differ_only_in_seeds(manifests, a, b, pairs)
     )
-    caveats = unchecked if manifests[1].get("digest") else [*unchecked, INCOMPLETE]
+    caveats = unchecked + _describe_doubtful_files(*results)
     # Real servers and imported histories cannot show every loss, but a simulation must.
     required = wanted + _list_unchecked_damage(b, wanted) if is_paired and not named else wanted
     matched = match_point_values(a, b, required, pairs)
@@ -466,6 +471,12 @@ def compare_results(
         pairs_agree=is_paired and bool(trials.total) and not trials.differing,
         has_unjudged_metric=bool(unjudged),
     )
+
+
+def _describe_doubtful_files(first: Results, second: Results) -> list[str]:
+    """Return a caveat if the second result is incomplete, or if rows do not match their digest."""
+    mismatches = filter(None, (describe_digest_mismatch(side.path) for side in (first, second)))
+    return [*([] if second.manifest().get("digest") else [INCOMPLETE]), *mismatches]
 
 
 def _read_rows(results: Results) -> Sequence[Row]:

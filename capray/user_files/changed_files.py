@@ -39,9 +39,9 @@ def find_changed_files(
         )
 
     now = digest_sources(current)
-    # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
-    names = sorted(name for name in digests if not name.startswith("capray/"))
-    return [name for name in names if digests[name] != now.get(name) and has_changed(name)]
+    return [
+        name for name in sorted(digests) if digests[name] != now.get(name) and has_changed(name)
+    ]
 
 
 def _read_current_content(name: str, source: Source | None) -> str | bytes | None:

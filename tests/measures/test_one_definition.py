@@ -140,7 +140,9 @@ def test_a_frame_has_a_column_under_each_name_and_keeps_the_stored_one(policy, t
     _, row, names = trial(policy)
     (tmp_path / "trials.jsonl").write_text(json.dumps({**COORDINATES, **row}) + "\n")
     frame = Results(tmp_path).frame(*names)
-    assert {name: frame[name][0] for name in names} == {name: row[name] for name in names}
+    known = {name: row[name] for name in names}
+    known |= {it: None for it in names if read(row, find_column(it, row)).kind is Kind.UNKNOWN}
+    assert {name: frame[name][0] for name in names} == known
     assert frame["write_outage_us"][0] == frame["write_outage"][0]
 
 

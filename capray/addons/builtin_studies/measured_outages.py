@@ -1,8 +1,8 @@
 """Read the outages and losses that studies compute with the method of a real measurement.
 
 Such an outage is the longest gap between two successes, or between the last success and the end of
-the workload. A study's `row_of` lists the outages that had not ended in the column `UNENDED`, which
-no digest covers, and `read_outage` then gives them as bounds.
+the workload. A study's `row_of` lists the outages that had not ended in the column `UNENDED`, and
+`read_outage` then gives them as bounds.
 """
 
 import math

@@ -18,7 +18,6 @@ from capray.sweep.running.stages import Stage
 from capray.sweep.running.sweep_engine import SweepEngine
 from capray.sweep.running.trial_rows import make_row_builder, point_of_row
 from capray.sweep.storage.migration.resuming import keep_fixed_length_of_real_trials
-from capray.sweep.storage.stored_columns import to_stored
 from capray.sweep.validity.verification import TrialRerunner
 
 
@@ -65,7 +64,7 @@ class RealSweepEngine(SweepEngine):
         results = self.results
         rows = LazyRows(results.trials_path, index) if results.complete() else ()
         if busy := [row for row in rows if row.get("machine_busy")]:
-            store_disturbed_attempts(results.path, [to_stored(row) for row in busy])
+            store_disturbed_attempts(results.path, busy)
             results.write_manifest(manifest)  # The sweep is incomplete again.
             results.remove_rows(index, [row["key"] for row in busy])
 

@@ -4,7 +4,7 @@
     python -P driver_probe.py DIRECTORY utilization CPUS TRIALS_PER_CPU SLEEP_S
 
 `capray bench` runs this file as a script, because peak memory can be measured only once in a
-process. The script uses only what version 0.5.0 had, so it can measure another installation too.
+process. The script uses only long-standing functions, so it can measure another installation too.
 """
 
 import io

@@ -148,7 +148,6 @@ DEFINITIONS = definitions_from_docstring(
         columns=("anomalies", *(f"anomalies_{name.replace(' ', '_')}" for name in NAMED)),
         needs_success=(),
     ),
-    since="2026-12-25",
 )
 # Each column maps to its anomaly and to the transaction type that can cause it ("" for any type).
 HARMS = {

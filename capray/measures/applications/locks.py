@@ -62,7 +62,6 @@ DEFINITIONS = definitions_from_docstring(
         how="us",
         line="time waiting for a lock that was free",
     ),
-    since="2026-12-20",
 )
 
 

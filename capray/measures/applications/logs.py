@@ -85,7 +85,6 @@ DEFINITIONS = definitions_from_docstring(
         line="maximum consumer lag",
         depends_on_lag=True,
     ),
-    since="2026-12-21",
 )
 
 

@@ -61,7 +61,6 @@ DEFINITIONS = definitions_from_docstring(
         line="compare-and-sets with an unknown outcome",
     ),
     Definition("conditions_applied", "V", worse="neither", how="count", line="  of which applied"),
-    since="2026-12-20",
 )
 
 

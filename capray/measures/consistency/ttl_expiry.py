@@ -52,7 +52,6 @@ DEFINITIONS = definitions_from_docstring(
         null_is_zero=True,
         depends_on_lag=True,
     ),
-    since="2026-12-20",
 )
 CLOCK_FAULTS = KindsWith("only_sets_clock")
 

@@ -76,7 +76,6 @@ DEFINITIONS = definitions_from_docstring(
         columns=("client_read_your_writes_{name}",),
         depends_on_lag=True,
     ),
-    since="2026-12-20",
 )
 
 

@@ -26,7 +26,6 @@ DEFINITIONS = definitions_from_docstring(
         starts_at_heal=True,
         grows_while=("writes_stall",),
     ),
-    since="2026-12-20",
 )
 
 

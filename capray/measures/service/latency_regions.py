@@ -29,7 +29,6 @@ DEFINITIONS = definitions_from_docstring(
         columns=("region_latency_p50_{name}_{kind}_us", "region_latency_p99_{name}_{kind}_us"),
         varies_with_length=True,
     ),
-    since="2026-12-20",
 )
 
 

@@ -66,7 +66,6 @@ DEFINITIONS = definitions_from_docstring(
         how="count",
         line="acknowledged writes lost with a wiped disk",
     ),
-    since="2026-12-20",
 )
 
 

@@ -32,7 +32,6 @@ DEFINITIONS = definitions_from_docstring(
             "never_worked_symptom",
         ),
     ),
-    since="2026-12-31",
 )
 NO_LEADER, LATE_RESPONSES = "no leader", "late responses"
 MOST_ERRORS = 5

@@ -35,7 +35,6 @@ DEFINITIONS = definitions_from_docstring(
         grows_if="unsettled_outage",
         grows_while=("writes_stall", "reads_stall"),
     ),
-    since="2026-12-28",
 )
 
 

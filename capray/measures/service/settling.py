@@ -22,7 +22,6 @@ DEFINITIONS = definitions_from_docstring(
         columns=("unsettled", "unsettled_remedy", "unsettled_loss", "unsettled_outage"),
         depends_on_lag=True,
     ),
-    since="2026-12-29",
 )
 
 

@@ -33,7 +33,7 @@ src="data:image/svg+xml;base64,{plot}"></div>"""
 class ScriptAnswer(msgspec.Struct, frozen=True):
     """A script's answer and table in plain text, with the digest of the results that they describe.
 
-    `version` is the version of capray that computed them, or "" for 0.12.0 and earlier versions.
+    `version` is the version of capray that computed them, or "" if the file does not say.
     """
 
     digest: str = ""

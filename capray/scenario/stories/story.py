@@ -22,9 +22,10 @@ from capray.scenario.former_defaults import (
     require_known_revision,
     state_former_defaults,
 )
+from capray.scenario.former_stories import change_field_of_story
 from capray.scenario.partition_shapes import REST, SHAPES, WHO_LEADS, shape_problems
 from capray.scenario.remote_clients import MOST
-from capray.scenario.scenario import Scenario, extend_fields, from_dict, overrun_in
+from capray.scenario.scenario import Scenario, from_dict, overrun_in
 from capray.scenario.stories.steps import (
     ANY,
     ASKS,
@@ -419,10 +420,8 @@ def apply_variant(raw: Mapping[str, Any], variant: str) -> dict[str, Any]:
     for name, value in changes.items():
         if isinstance(value, dict) and isinstance(out.get(name), dict):
             out[name] = {**out[name], **value}
-        elif raw.get("defaults_revision") == 0:  # A partial link did not extend a preset then.
-            out[name] = value
         else:
-            out = extend_fields(out, {name: value})
+            out = change_field_of_story(out, name, value)
     return out
 
 

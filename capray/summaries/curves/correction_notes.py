@@ -10,6 +10,7 @@ from capray.common.theme import join_names
 from capray.errors import warn_input
 from capray.summaries.curves.panels import Curves
 from capray.sweep.comparison.code_differences import join_first_names
+from capray.sweep.storage.digest_check import describe_digest_mismatch
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.validity.pending_corrections import find_pending_corrections
 
@@ -22,8 +23,14 @@ def describe_pending_corrections(
     """Return a one-line warning if later corrections may change the results, or else "".
 
     The warning names one correction and says how many there are. If `columns` is given, only the
-    corrections that may affect those columns count.
+    corrections that may affect those columns count. Rows that do not match their digest get
+    another warning instead, because they may not be capray's results at all.
     """
+    results = list(results)
+    for _, manifest in results:
+        directory = getattr(manifest, "directory", None)  # See `StoredManifest`.
+        if directory and describe_digest_mismatch(directory):
+            return f"The trials of {manifest['name']} do not match their digest, so they were edited or merged."
     pending = [
         (str(manifest.get("version")), correction)
         for rows, manifest in results

@@ -24,7 +24,7 @@ from capray.summaries.points.plot_series import BROKE
 
 MOST_NAMED = 4  # More configurations than this are only counted.
 OVERLAP_REASONS: dict[Overlap, str] = {
-    "older counts": "capray 0.11.0 stored the counts in that way",
+    "older counts": "the counts were stored in that way",
     "different times": "those times differ between the trials",
 }
 

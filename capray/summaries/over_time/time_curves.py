@@ -162,7 +162,7 @@ def _mean_duration_us(rows: Sequence[Row]) -> float:
 def has_counts(rows: Sequence[Row], window_us: int = 0) -> bool:
     """Return whether all `rows` have stored request counts for each time interval.
 
-    Results from releases up to 0.10.0 have none. `window_us` is an optional interval length to
+    A stored row may have none. `window_us` is an optional interval length to
     plot. If it is given, the result is True only if it is a multiple of each trial's stored
     interval length.
     """

@@ -46,7 +46,6 @@ def _user_file_digests(manifest: Manifest) -> dict[str, str]:
     return {
         "the script" if name == MAIN_FILE else name: digest
         for name, digest in manifest.get(SOURCES, {}).items()
-        if not name.startswith("capray/")  # Version 0.6.0 could store capray's own files.
     }
 
 

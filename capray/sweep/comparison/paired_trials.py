@@ -3,8 +3,7 @@
 Two trials are paired if their points match and their seeds are equal. They are identical if they
 have the same metrics. If their scenarios are equal, their records must be equal too.
 
-The digests of the two results cannot answer this question, because they include the labels and
-leave out the newer metrics.
+The digests of the two results cannot answer this question, because they include the labels.
 """
 
 import hashlib
@@ -79,7 +78,7 @@ def compare_paired_trials(
     """Pair the trials of two result tables, and count the differing pairs and unpaired trials.
 
     `revision` is the revision of the metrics with which the older table was computed. A column that
-    was added after that revision is not compared if only one table has it.
+    only one table has is not compared, unless the other table lacks it for a cause.
     """
     first_columns, second_columns = map(_metric_columns, (a, b))
     unshared = {

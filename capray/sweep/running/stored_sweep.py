@@ -35,16 +35,17 @@ from capray.sweep.running.trial_locations import RanOnLog
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.specification.axes import is_field_of_link
 from capray.sweep.specification.study_registry import load_study
+from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.resuming import (
     engine_of_unlogged_trials,
 )
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
-from capray.sweep.storage.rows import digest as digest_rows
 from capray.sweep.validity.corrections import describe_corrections
 from capray.sweep.validity.provenance import build_provenance
 from capray.sweep.validity.superseded_rows import note_digests, note_superseded_rows, supersede_rows
 from capray.sweep.validity.verification import TrialRerunner
+from capray.user_files.source_notes import are_results_temporary
 
 MISSING_FILE_ERROR = re.compile("FileNotFoundError|ModuleNotFoundError|No such file")
 
@@ -117,7 +118,7 @@ class StoredSweep:
         if (verified := self.results.verification) and verified.corrections:
             # A real trial on a busy machine may have been set aside since its verification.
             rows = {key: row for key, row in verified.replacements.items() if key in self.index}
-            self.uncorrected_digest = digest_rows(stored)
+            self.uncorrected_digest = digest_of_file(self.results.trials_path)
             rules = describe_corrections(verified.corrections)
             note_superseded_rows(self.results, len(rows), len(self.index), rules)
             self._log_reused_trials()
@@ -175,14 +176,16 @@ class StoredSweep:
 
     def raise_if_trials_failed(self, total: int) -> None:
         """Raise TrialsFailed with the first error, if any of the `total` trials has failed."""
-        if self.failed:
+        if not self.failed:
+            return
+        text = f"{self.failed:,} of {format_count(total, 'trial')} failed, the first with {self.first_error!r}"
+        if not are_results_temporary():  # A check deletes the directory of its rerun.
             kept = f"{len(self.index)} {'trial is' if len(self.index) == 1 else 'trials are'} kept"
-            raise TrialsFailed(
-                f"{self.failed:,} of {format_count(total, 'trial')} failed, the first with "
-                f"{self.first_error!r} ({self.results.failures_path} has a command that replays "
-                f"each failure); the other {kept}"
-                + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")
-            )
+            replay = f"{self.results.failures_path} has a command that replays each failure"
+            text += f" ({replay}); the other {kept}"
+        raise TrialsFailed(
+            text + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")
+        )
 
     def finish(self, ended: Callable[[], None]) -> None:
         """Write the sweep's final manifest and tables, unless the directory already has them.

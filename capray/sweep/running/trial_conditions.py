@@ -5,10 +5,10 @@ columns hold the period of a flapping partition, the time observed after the hea
 remarks on the trial.
 
 The values are stored when the trial runs, because the specification does not determine them all. A
-split can depend on which node was the leader, for example. Digests and `capray compare` ignore
+split can depend on which node was the leader, for example. `capray compare` ignores
 these columns, because they are not metrics.
 
-Rows from before version 0.10.0 lack the columns. For such a row, the functions here return only
+A stored row may lack the columns. For such a row, the functions here return only
 what its other columns prove.
 """
 

@@ -10,6 +10,7 @@ from capray.errors import (
 )
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.measure import measure_trial
+from capray.measures.unknown_values import clear_unproven_values
 from capray.ray_actors.jobs.trial_jobs import (
     Outcome,
     run_local,
@@ -61,7 +62,8 @@ def build_default_row(scenario: Scenario, record: Record) -> Row:
     needs = scenario.policy_class.needs(scenario.nodes, scenario.policy_settings)
     seen = trial_data_of(record, needs)
     row = {"record": record.digest(), **measure_trial(seen), **real_columns(record)}
-    return row | condition_columns(scenario, record) | window_count_columns(scenario, seen)
+    row |= condition_columns(scenario, record) | window_count_columns(scenario, seen)
+    return clear_unproven_values(row)
 
 
 def message_trace_window(scenario: Scenario) -> tuple[int, int]:

@@ -11,7 +11,7 @@ A trial's intervals have the same length, which is greater in a longer trial. An
 partition starts or heals is split at that instant, because it would otherwise mix an outage with
 normal service.
 
-The counts are not a metric, so digests and `capray compare` ignore them. The exported tables omit
+The counts are not a metric, so `capray compare` ignores them. The exported tables omit
 them, like every column that holds a dictionary.
 """
 
@@ -72,10 +72,9 @@ class TrialCounts(msgspec.Struct, omit_defaults=True):
         staleness: What the record tells about stale reads.
         series: The counts of each side and kind that had requests.
         splits_us: The starts and heals of the partitions. A flapping partition has only its first
-            start and its last heal. This is None in the counts of version 0.11.0, whose windows
-            were never split.
+            start and its last heal. This is None in stored counts whose windows were not split.
         lowest_nodes: The lowest node of each group, which tells the numbered sides apart. This is
-            empty in version 0.11.0, and unless all partitions of the trial had the same groups.
+            empty unless all partitions of the trial had the same groups.
     """
 
     window_us: Annotated[int, msgspec.Meta(gt=0)]
@@ -91,8 +90,8 @@ class TrialCounts(msgspec.Struct, omit_defaults=True):
     def boundaries_us(self) -> list[int]:
         """The times at which the trial's network partitions start and heal, in microseconds.
 
-        A new time interval normally begins at each of these times. That is not so in counts that
-        version 0.11.0 stored.
+        A new time interval normally begins at each of these times. That is not so in counts without
+        `splits_us`.
         """
         if self.splits_us is None:
             return _find_boundaries([self.partitions], (self.since_us, self.until_us))
@@ -119,14 +118,6 @@ def window_starts(span: Span, window_us: int, splits_us: Sequence[int]) -> list[
     since_us, until_us = span
     inside = (at for at in splits_us if since_us < at < until_us)
     return sorted({*range(since_us - since_us % window_us, until_us, window_us), *inside})
-
-
-def has_older_form(stored: object) -> bool:
-    """Return whether stored request counts have the format of version 0.11.0.
-
-    That version did not split intervals, so a rerun cannot reproduce its counts.
-    """
-    return isinstance(stored, dict) and "splits_us" not in stored
 
 
 def window_count_columns(scenario: Scenario, seen: TrialData, window_us: int = 0) -> Row:

@@ -37,7 +37,7 @@ def unify_durations(rows: Iterable[Row]) -> list[Row]:
 
     For example, if `60s` occurs before `1min`, both become `60s`.
 
-    Version 0.11.0 ran a point once for each spelling, so a trial can occur twice. The later row is
+    Stored results can have a trial once for each spelling. The later row is
     then dropped, because it adds no evidence. If its scenario differs from the earlier row's, it is
     kept with its own spelling instead.
     """

@@ -18,6 +18,7 @@ from capray.common.atomic_write import temporary_folder
 from capray.common.plain_data import Row
 from capray.common.text_files import FORMULA_START, escape_formula
 from capray.common.written_files import install_draft
+from capray.measures.unknown_values import clear_unknown_values
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
 from capray.sweep.storage.compact_rows import Names
@@ -160,7 +161,7 @@ def _write_csv_and_parquet(
 ) -> None:
     import polars
 
-    cells = (row | {DISPLAY_NAME: name_of(row)} for row in rows)
+    cells = (clear_unknown_values(row) | {DISPLAY_NAME: name_of(row)} for row in rows)
     escaped = polars.col(polars.String).str.replace(f"^({FORMULA_START})", "'$1")
     parts: list[Path] = []
     with (folder / "table.csv").open("wb") as csv:

@@ -52,6 +52,7 @@ from capray.measures.inputs.phases import Groups
 from capray.measures.inputs.register_view import initial_of
 from capray.measures.measure import count_nodes, measure
 from capray.measures.service.availability_bound import Placement
+from capray.measures.unknown_values import clear_unproven_values
 from capray.record.history_files import HistoryFile, read_file, read_history
 from capray.record.importers.timestamps import DAY_NS, is_time_of_day, parse_times_ns
 from capray.record.record import FaultWindow, Operation, Record
@@ -105,14 +106,18 @@ def import_runs(
     results = ResultsWriter(out)
     by_key = {row["key"]: row for row in rows}
     with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as stored_rows:
-        for old, new in zip(stored_rows, rows):
-            results.require_same_row(old, new)
+        stored = {row["key"]: row for row in stored_rows}
+        if foreign := stored.keys() - by_key.keys():
+            raise results.foreign_trials_error(list(foreign))
+        for key, row in stored.items():
+            results.require_same_row(row, by_key[key])
         make_generated_folder(out, FOLDER)
         for name, file in files.items():
             replace_generated_file(out / FOLDER / name, Path(file).read_bytes())
-        for row in rows[len(stored_rows) :]:
-            results.append(row)
-        return results.finish(manifest, rows), len(rows)
+        for row in rows:
+            if row["key"] not in stored:
+                results.append(row)
+        return results.finish(manifest), len(rows)
 
 
 def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
@@ -166,7 +171,7 @@ def _build_row(run: RecordedRun, record: Record) -> Row:
         "duration": run.duration,
         "duration_us": partition_us,
         "record": record.digest(),
-        **measure(record, initial_of(record.history)),
+        **clear_unproven_values(measure(record, initial_of(record.history))),
     }
 
 

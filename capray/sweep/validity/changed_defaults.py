@@ -78,23 +78,21 @@ class ChangedDefaults:
 
     def describe_old_values(self) -> str:
         """Say how to give the requested sweep the stored values again, or return "" if it has them."""
-        options, fields = {}, {}
+        options, fields = [], []
         for point, changes in self._list_changed_points():
-            stored = self._values_of(0, point)
+            settings = self._values_of(0, point)["settings"]
             for path, before, *_ in changes:
-                part, _, name = path.partition(".")
+                part, _, name = path.partition("[")[0].partition(".")
                 if part == "settings":
-                    value = stored[part].get(name := name.partition("[")[0])
+                    value = settings.get(name)
                     text = ",".join(map(str, value)) if isinstance(value, list) else before
-                    options[shlex.join(["--set", f"{name}={text}"])] = None
+                    options.append(shlex.join(["--set", f"{name}={text or 'none'}"]))
                 elif path == "workload.keys":
-                    options[f"--keys {before}"] = None
-                elif path.endswith("].shape"):
-                    options[shlex.join(["--partition", before])] = None
-                else:
-                    fields[f"{path} = {before}"] = None
-        steps = [f"add {' '.join(options)}"] if options else []
-        steps += [f"state {', '.join(fields)} in the sweep"] if fields else []
+                    options.append(f"--keys {before}")
+                else:  # `--partition` would add an axis, and so change the labels.
+                    fields.append(f"{'shape' if path.endswith('].shape') else path} = {before}")
+        steps = [f"add {' '.join(dict.fromkeys(options))}"] if options else []
+        steps += [f"state {', '.join(dict.fromkeys(fields))} in the sweep"] if fields else []
         return " and ".join(steps)
 
     def _list_changed_points(self) -> Iterable[tuple[Point, list[SpecDifference]]]:

@@ -20,6 +20,7 @@ from capray.record.stored_records import is_real
 from capray.sweep.grid import sweep_from_stored_spec
 from capray.sweep.running.trial_locations import RAN_ON_FILE
 from capray.sweep.specification.comparable_spec import without_name_hash
+from capray.sweep.storage.digest_check import describe_digest_mismatch
 from capray.sweep.storage.manifest import SOURCES, Manifest, source_digests
 from capray.sweep.storage.trials_file import open_trials, stored_file
 from capray.sweep.validity.identity import Action, TrialIdentity, UnknownInputs, decide
@@ -49,6 +50,8 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
             if _needs_no_verification(file.parent, stored, manifest) and _is_smaller_sweep(
                 stored["spec"], manifest["spec"]
             ):
+                if describe_digest_mismatch(file.parent):
+                    continue
                 with open_trials(file.with_name("trials.jsonl")) as trials:
                     siblings[trials.seek(0, os.SEEK_END)] = file.parent
     if not siblings:
@@ -77,7 +80,7 @@ def _needs_no_verification(directory: Path, stored: Manifest, wanted: Manifest) 
     capray's code or the user's files may have changed. The caller then does not copy the rows,
     because that change may be why the user chose a new directory.
     """
-    if is_real(stored) or stored["kind"] != wanted["kind"]:
+    if is_real(stored) or any(stored[name] != wanted[name] for name in ("kind", "format")):
         return False
     old, new = (it.get(SOURCES, {}) for it in (stored, wanted))
     changed = dict.fromkeys(
@@ -105,7 +108,7 @@ def _is_smaller_sweep(stored: Spec, wanted: Spec) -> bool:
     has_same_points = all(stored[part] == wanted[part] for part in ("variants", "grids"))
     if has_same_points and stored["seeds"] == wanted["seeds"]:
         return False  # A user who repeats a sweep in another directory wants it to run again.
-    # Earlier releases appended a hash to the name of a sweep that options had changed.
+    # A stored name can end with a hash of the options that changed its sweep.
     names = {without_name_hash(spec["name"]) for spec in (stored, wanted)}
     if not has_same_points and len(names) > 1:
         return False

@@ -10,6 +10,7 @@ describe.
 
 import json
 import shlex
+from collections.abc import Collection, Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -28,6 +29,8 @@ from capray.sweep.grid import (
     points,
     sweep_from_manifest,
     sweep_from_stored_spec,
+    sweep_to_dict,
+    trial_key,
 )
 from capray.sweep.specification.comparable_spec import (
     as_plain_data,
@@ -38,7 +41,7 @@ from capray.sweep.specification.comparable_spec import (
 )
 from capray.sweep.specification.point_key import identify_duration
 from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
-from capray.sweep.storage.migration.defaults import has_former_defaults
+from capray.sweep.storage.migration.defaults import has_former_defaults, spec_as_written
 from capray.sweep.storage.migration.resuming import with_length_like
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_measures import register_user_measures
@@ -60,6 +63,43 @@ def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str
     _, reason = decide(TrialIdentity(shared_files=recorded), TrialIdentity(shared_files=intact))
     command = shlex.join(["capray", "report", str(directory)])
     return reason and f"{reason} (`{command}` renders their report without rerunning them)"
+
+
+def find_foreign_trials(manifest: Manifest, keys: Collection[str]) -> list[str]:
+    """Return those `keys` of stored rows that name no trial of the manifest's sweep."""
+    if not keys:
+        return []
+    sweep = sweep_from_manifest(manifest)
+    seeds = {}
+    for point in points(sweep, every_spelling=True):
+        first = sweep.first_seed + point.variant.seed_offset
+        seeds[trial_key(point, 0).rpartition("|")[0]] = range(
+            first, first + most_seeds_of(sweep, point)
+        )
+
+    def is_own(key: str) -> bool:
+        point, _, seed = key.rpartition("|")
+        return seed.removeprefix("-").isdecimal() and int(seed) in seeds.get(point, ())
+
+    return [key for key in keys if not is_own(key)]
+
+
+def has_stored_spec(stored: Manifest, wanted: Manifest) -> bool:
+    """Return whether two manifests have the same specification, including its names and notes.
+
+    Values that only the migration has written into the stored specification do not count.
+    """
+
+    def equals(first: Mapping[str, Any], second: Mapping[str, Any]) -> bool:
+        old, new = map(with_plain_name, json.loads(json.dumps([first, second])))
+        return not describe_first_difference(old, new, "")
+
+    if equals(stored["spec"], wanted["spec"]):
+        return True
+    if stored["kind"] != "sweep" or not has_former_defaults(stored):
+        return False
+    migrated = sweep_to_dict(sweep_from_manifest(stored))
+    return equals(spec_as_written(stored), wanted["spec"]) or equals(migrated, wanted["spec"])
 
 
 def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = False) -> str:

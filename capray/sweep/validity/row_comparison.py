@@ -14,9 +14,9 @@ from typing import Any, NamedTuple
 from capray.common.plain_data import Row
 from capray.errors import warn_input
 from capray.measures.corrections import is_known_at_revision
-from capray.measures.measure import WINDOW_COUNTS
-from capray.sweep.running.window_counts import has_older_form
-from capray.sweep.storage.stored_columns import downgrade_row, without_retired_note
+from capray.measures.stored_doubts import STORED_DOUBTS
+from capray.sweep.storage.migration.rows import as_stored_release_gave
+from capray.sweep.storage.rows import WALL_CLOCK_PREFIX
 from capray.sweep.user_measures import CUSTOM_COLUMNS, is_user_measure_column
 
 RELATIVE_TOLERANCE = 1e-9
@@ -31,32 +31,43 @@ class ColumnChange(NamedTuple):
     now: Any
 
 
-def compare_with_rerun(
-    there: Mapping[str, Any], now: Mapping[str, Any], revision: int | None = None
-) -> list[ColumnChange]:
-    """Return the columns in which a stored row (`there`) differs from its rerun (`now`).
-
-    Wall-clock times are ignored, and so are request counts in the format of version 0.11.0. If
-    `revision` is given, it is the revision of the metrics with which the row was stored, and
-    columns that were added later are ignored too.
+def compare_with_rerun(there: Mapping[str, Any], now: Mapping[str, Any]) -> list[ColumnChange]:
+    """Return the columns in which a row (`there`) differs from its rerun, apart from wall-clock times.
 
     The columns are in alphabetical order. The hashes `record` and `scenario` come last, because
     they tell a user the least.
     """
-    there = without_retired_note(there)
-    if revision is not None:
-        added = {it for it in now.keys() - there.keys() if is_known_at_revision(it, revision)}
-        now = downgrade_row(there.keys() | added, now)
     columns = sorted(
         {*there, *now} - {CUSTOM_COLUMNS}, key=lambda name: (name in ("record", "scenario"), name)
     )
-    if has_older_form(there.get(WINDOW_COUNTS)):
-        columns.remove(WINDOW_COUNTS)
     pairs = (
-        ColumnChange(it, there.get(it), now.get(it)) for it in columns if not it.startswith("wall_")
+        ColumnChange(it, there.get(it), now.get(it))
+        for it in columns
+        if not it.startswith(WALL_CLOCK_PREFIX)
     )
     # NaN is unequal to itself, but has the same text.
     return [it for it in pairs if it.there != it.now and repr(it.there) != repr(it.now)]
+
+
+def compare_by_stored_columns(
+    there: Mapping[str, Any], now: Mapping[str, Any], has_user_metrics: bool, revision: int = 0
+) -> list[ColumnChange]:
+    """Return the columns in which a stored row (`there`) differs from its rerun.
+
+    A built-in column that only the rerun has is ignored, because releases add metrics. A further
+    column of a custom metric does count, and so does a doubt that the stored row's `revision` of the
+    metrics could have recorded.
+    """
+    known = {
+        name: value
+        for name, value in as_stored_release_gave(there, now).items()
+        if name in there
+        or is_known_at_revision(name, revision)
+        or (has_user_metrics and is_user_measure_column(name))
+    }
+    if isinstance(flags := there.get(STORED_DOUBTS), dict) and known.get(STORED_DOUBTS):
+        known[STORED_DOUBTS] = {it: now[STORED_DOUBTS].get(it) for it in flags}
+    return compare_with_rerun(there, known)
 
 
 def describe_first_row_difference(
@@ -87,12 +98,12 @@ def find_changes_on_resuming(
     A built-in column that only one of the rows has is ignored, because releases add columns. A
     custom metric that only one row has does count.
     """
-    changes = compare_with_rerun(there, now, 0)
-    counted = [it for it in changes if it.column in there and it.column in now]
-    if not has_user_metrics:
-        return counted
-    counted += [it for it in changes if it not in counted and is_user_measure_column(it.column)]
-    return without_last_digits(counted)
+    changes = [
+        it
+        for it in compare_by_stored_columns(there, now, has_user_metrics)
+        if it.column in now or (has_user_metrics and is_user_measure_column(it.column))
+    ]
+    return without_last_digits(changes) if has_user_metrics else changes
 
 
 def has_custom_metrics(spec: Mapping[str, Any]) -> bool:

@@ -28,7 +28,10 @@ class ScriptCorrection(NamedTuple):
     now: str
 
 
-CORRECTIONS = (ScriptCorrection(1, "*partition-sweep*", "until_settled", "false", "true"),)
+CORRECTIONS = (
+    ScriptCorrection(1, "*partition-sweep*", "until_settled", "false", "true"),
+    ScriptCorrection(2, "*", "faults*.shape", "majority", "leader-minority"),
+)
 
 
 def is_script_correction(stored: Manifest, change: SpecDifference) -> bool:

@@ -4,16 +4,19 @@ A row is outdated (superseded) if a bug fix in capray has changed the values of 
 """
 
 import json
+import shlex
 from collections.abc import Sequence
 
 from capray.common.atomic_write import clear_links, replace_generated_file
 from capray.common.theme import format_count
 from capray.errors import print_note
+from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.results import ResultsWriter
-from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.manifest import Manifest, mark_unfinished
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
-from capray.sweep.storage.stored_columns import to_stored
 from capray.sweep.storage.trial_lines import read_rows_at_offsets
+
+EXPORTED = (".pdf", ".svg", ".png", ".csv")
 
 
 def supersede_rows(
@@ -27,14 +30,14 @@ def supersede_rows(
     An interruption is safe at any step. No row is lost, partial results never look complete, and
     the new manifest never describes an outdated row.
     """
+    results.convert()
     path = clear_links(results.path, SUPERSEDED_FILE)
     lines = path.read_bytes().splitlines() if path.exists() else []
     rows = read_rows_at_offsets(results.trials_path, [index[key] for key in sorted(keys)])
-    lines += [json.dumps(to_stored(row), sort_keys=True).encode() for row in rows]
+    lines += [json.dumps(row, sort_keys=True).encode() for row in rows]
     # An interrupted attempt may have stored the same rows.
     replace_generated_file(path, (line + b"\n" for line in dict.fromkeys(lines)))
-    incomplete = json.loads(results.manifest_path.read_bytes()) | {"digest": "", "trials": 0}
-    replace_generated_file(results.manifest_path, json.dumps(incomplete, indent=1) + "\n")
+    mark_unfinished(results.path)
     results.remove_rows(index, list(keys))
     results.write_manifest(manifest)
 
@@ -54,11 +57,20 @@ def note_superseded_rows(
         f"since version {stored.get('version')}:"
     )
     print_note("\n- ".join([opening, *rules]))
+    note_outdated_figures(results)
+
+
+def note_outdated_figures(results: ResultsWriter) -> None:
+    """Name the exported figures, which still show the trials that are about to be replaced."""
+    folder = results.path / "figures"
+    if names := sorted(path.name for path in folder.glob("*") if path.suffix in EXPORTED):
+        command = shlex.join(["capray", "report", str(results.path), "--figures", "pdf"])
+        print_note(
+            f"The exported figures in {folder} ({join_first_names(names)}) show the replaced trials, "
+            f"and are outdated until you export them again, for example with `{command}`."
+        )
 
 
 def note_digests(old: str, new: str) -> None:
     """Tell the user the digest of the results before and after their correction."""
-    if old == new:
-        print_note(f"The digest remains {old}, because it does not cover the corrected columns.")
-    else:
-        print_note(f"The digest of the results was {old}, and is now {new}.")
+    print_note(f"The digest of the results was {old}, and is now {new}.")

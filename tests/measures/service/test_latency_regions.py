@@ -7,7 +7,6 @@ from capray.commands.terminal.run_output.trial_summary import by_region
 from capray.measures.measure import measure
 from capray.record.record import ClientPlacement, Record
 from capray.simulation.trial import simulate
-from capray.sweep.storage.stored_columns import downgrade_row
 
 REGIONS = ("oslo", "lima")
 
@@ -66,4 +65,4 @@ def test_trial_has_regional_latency_columns_only_if_its_network_has_regions(link
     names = [region for region, _ in by_region(found, record.regions)]
     assert names == ([] if link == "lan" else ["virginia", "oregon", "ireland"])
     columns = {name for name in found if name.startswith("region_latency")}
-    assert len(columns) == 4 * len(names) and not columns & downgrade_row((), found).keys()
+    assert len(columns) == 4 * len(names)

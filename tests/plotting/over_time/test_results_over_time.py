@@ -23,8 +23,7 @@ from capray.summaries.over_time.time_caption import describe_time_curves
 from capray.summaries.over_time.time_curves import build_time_curves
 from capray.sweep.running.trial_replay import replay
 from capray.sweep.running.window_counts import count_trial
-from capray.sweep.storage.rows import digest
-from capray.sweep.validity.row_comparison import compare_with_rerun
+from capray.sweep.validity.row_comparison import compare_by_stored_columns
 
 S = 1_000_000
 RESULTS = Path(__file__).parents[3] / "results"
@@ -276,7 +275,7 @@ def test_the_caption_says_if_older_counts_span_the_heal(small, tmp_path, heal_us
 
     figure = capray.plot_over_time(edited(small, tmp_path, change), window="1500ms")
     assert ("A window spans the heal" in figure.caption) == spans
-    assert ("0.11.0" in figure.caption) == spans
+    assert ("stored in that way" in figure.caption) == spans
 
 
 def test_the_caption_says_if_the_trials_healed_at_different_times(small, tmp_path):
@@ -303,9 +302,9 @@ def test_a_real_heal_near_the_planned_time_adds_no_sliver(small, heal_us):
 def test_only_counts_of_the_current_form_can_differ_from_a_rerun(small):
     now = small.rows()[0]
     changed = now["window_counts"] | {"window_us": 1}
-    assert compare_with_rerun(now | {"window_counts": changed}, now)
+    assert compare_by_stored_columns(now | {"window_counts": changed}, now, False)
     del changed["splits_us"]
-    assert not compare_with_rerun(now | {"window_counts": changed}, now)
+    assert not compare_by_stored_columns(now | {"window_counts": changed}, now, False)
 
 
 def row_titles(results):
@@ -417,10 +416,8 @@ def test_the_caller_chooses_the_point_and_a_page_has_every_size(small, tmp_path)
     assert extract_embedded_data(page)["data-time-5"]["data"]
 
 
-def test_the_counts_are_outside_the_digest_and_the_table(small):
-    rows = small.rows()
-    assert all(row.pop("window_counts") for row in rows)
-    assert digest(rows) == small.manifest()["digest"]
+def test_the_counts_are_outside_the_table(small):
+    assert all(row["window_counts"] for row in small.rows())
     assert "window" not in (small.path / "table.csv").read_text()
 
 

@@ -12,10 +12,9 @@ from capray.summaries.points.partition_sides import split_of
 from capray.summaries.points.plot_series import ZONES, read_point
 from capray.sweep.comparison.paired_trials import compare_paired_trials
 from capray.sweep.grid import points
-from capray.sweep.results import digest
 from capray.sweep.running.trial_rows import run_one_trial
 from capray.sweep.specification.partition_side_sizes import certain_side_sizes
-from capray.sweep.validity.row_comparison import compare_with_rerun
+from capray.sweep.validity.row_comparison import compare_by_stored_columns
 
 
 def run(policy, shape="majority", nodes=3, duration="4s", at="3s", base=(), over=(), **settings):
@@ -83,10 +82,9 @@ def test_each_metric_gets_its_period():
     assert describe_conditions([row], columns).period.endswith(periods)
 
 
-def test_digests_and_comparisons_ignore_the_conditions():
+def test_comparisons_ignore_conditions_that_a_row_lacks():
     row, _ = run("abd")
-    assert digest([row]) == digest([as_older(row)])
-    assert compare_with_rerun(as_older(row), row, revision=6) == []
+    assert compare_by_stored_columns(as_older(row), row, False, revision=6) == []
     assert compare_paired_trials([as_older(row)], [row], {}, revision=6).are_identical
 
 

@@ -6,6 +6,7 @@ import pytest
 from support.command_line import run_cli
 
 from capray import Grid, Results, Sweep, Variant, compare_results, run_sweep
+from capray.sweep.storage.rows import digest
 
 RECOVERY = "recovery_first_write_us"  # The revision 5 of the metrics corrected this column.
 ONE_DIFFERS = "the results differ in 1 of 6 paired trials"
@@ -33,7 +34,9 @@ def edited(baseline, tmp_path):
         rows = list(Results(baseline.path).ordered())
         rows[:trials] = [row | (changes or {}) for row in rows[:trials]]
         (directory / "trials.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
-        (directory / "manifest.json").write_text(json.dumps(baseline.manifest() | fields))
+        (directory / "manifest.json").write_text(
+            json.dumps(baseline.manifest() | {"digest": digest(rows)} | fields)
+        )
         return directory
 
     return store
@@ -47,7 +50,7 @@ def edited(baseline, tmp_path):
         ({"scenario": "other", "record": "other"}, ["the results are identical"]),
         ({"availability": 0.123}, [ONE_DIFFERS]),
         ({"record": "other"}, [ONE_DIFFERS]),
-        ({"leader_changes": 7}, [ONE_DIFFERS]),  # Neither the digest nor a test covers it.
+        ({"leader_changes": 7}, [ONE_DIFFERS]),  # No test covers it.
         ({"unsettled_loss": True}, [ONE_DIFFERS]),  # Most rows lack this column.
         ({"score": 1}, ["the results agree in their 6 paired trials", "only one result has score"]),
         (

@@ -268,6 +268,8 @@ def test_an_imported_register_may_have_a_non_null_initial_value(tmp_path: Path) 
     history = (
         "{:time 1000000 :type :invoke :process 0 :f :read :value nil}\n"
         "{:time 2000000 :type :ok :process 0 :f :read :value 0}\n"
+        "{:time 3000000 :type :invoke :process 0 :f :write :value 1}\n"
+        "{:time 4000000 :type :ok :process 0 :f :write :value 1}\n"
     )
     assert one_run(tmp_path, history, "nodes = 3")["linearizable"] == "valid"
 

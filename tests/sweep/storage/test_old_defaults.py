@@ -14,6 +14,7 @@ from capray import InputError, Results
 from capray.record.stored_records import is_real
 from capray.scenario.former_defaults import DEFAULTS_REVISION
 from capray.sweep.grid import sweep_from_dict, sweep_from_manifest
+from capray.sweep.results import ResultsWriter
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command, scenario_of_row
 from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
@@ -23,6 +24,7 @@ ROOT = Path(__file__).parents[3]
 OLD = ROOT / "tests/data/version_0_14"
 SWEEP = ("sweep", "sweep.toml", "--out", "defaults", "--engine", "local")
 CASSANDRA = {"strategy": "simple", "num_tokens": 1, "past_reads": 0, "fd_max_interval": "2000000s"}
+REAL = ("cassandra", "etcd", "mysql")
 # The fields with which each configuration of sweep.toml states what it meant in version 0.14.0.
 RESTORED = {
     "cassandra": {"settings": CASSANDRA},
@@ -137,12 +139,29 @@ def test_another_change_of_the_sweep_is_still_refused(capray):
     assert "Pass --fresh" in err
 
 
-def test_real_trials_are_never_replaced_because_of_a_default(capray):
+def test_real_trials_are_refused_with_the_options_that_restore_their_values(capray):
     file = Path("defaults/manifest.json")
-    file.write_text(json.dumps(json.loads(file.read_text()) | {"engine": "real"}))
-    sweep = sweep_from_dict(tomllib.loads(Path("sweep.toml").read_text()), "sweep")
-    wanted = build_sweep_manifest(sweep, "real", "")
-    assert "in the stored results and" in describe_why_sweep_cannot_resume(Path("defaults"), wanted)
+    manifest = json.loads(file.read_text()) | {"engine": "real"}
+    manifest["spec"]["variants"] = [
+        it for it in manifest["spec"]["variants"] if it["label"] in REAL
+    ]
+    file.write_text(json.dumps(manifest))
+    raw = tomllib.loads(Path("sweep.toml").read_text())
+    raw["variants"] = [it for it in raw["variants"] if it["label"] in REAL]
+    sweep = sweep_from_dict(raw, "sweep")
+    with pytest.raises(InputError, match="a default has changed since version 0.14.0") as error:
+        ResultsWriter("defaults").require_same_sweep(build_sweep_manifest(sweep, "real", ""))
+    assert "--fresh" not in str(error.value)
+    options, _, fields = str(error.value).partition("values, add ")[2].partition(" and state ")
+    options = shlex.split(options)
+    assert "fd_max_interval=2000000s" in options
+    assert "shape = majority" in fields
+    # With these changes, the sweep describes the stored trials again.
+    raw["variants"] = [{"shape": "majority"} | it for it in raw["variants"]]
+    Path("sweep.toml").write_text(tomli_w.dumps(raw))
+    file.write_text(json.dumps(manifest | {"engine": "local"}))
+    _, out, err = capray(*SWEEP, *options, "--check", "--json")
+    assert "differences" in out, err
 
 
 def test_the_defaults_of_a_later_release_are_not_guessed(capray):
@@ -166,11 +185,11 @@ def test_a_real_manifest_names_the_values_with_which_it_ran():
     assert [it["settings"] for it in variants if it["policy"] == "etcd"] == [{"version": "3.4"}]
 
 
-def ask_to_resume(edit, engine="local"):
+def ask_to_resume(edit):
     """Return why sweep.toml, after the function `edit` has changed it, cannot resume."""
     raw = tomllib.loads(Path("sweep.toml").read_text())
     edit({it["label"]: it for it in raw["variants"]})
-    wanted = build_sweep_manifest(sweep_from_dict(raw, "sweep"), engine, "")
+    wanted = build_sweep_manifest(sweep_from_dict(raw, "sweep"), "local", "")
     return describe_why_sweep_cannot_resume(Path("defaults"), wanted)
 
 

@@ -69,7 +69,10 @@ def test_a_trial_that_only_one_side_has_is_attributed_to_that_side():
     ]
 
 
-def test_an_old_row_may_lack_only_the_metrics_that_were_added_later():
-    rerun = {"key": "a", "availability": 1.0, "lost_write_time_us": 0}
-    differences = row_differences([{"key": "a"}], [rerun], revision=0)
-    assert [it["column"] for it in differences] == ["availability"]
+@pytest.mark.parametrize(("has_user_metrics", "added"), [(False, []), (True, ["wait_us"])])
+def test_a_stored_row_is_compared_by_its_own_columns(has_user_metrics, added):
+    stored = {"key": "a", "conflicts": 1, "beside_doubts": {"lost_writes": 0}}
+    flags = {"lost_writes": 0, "new_flag": True}
+    rerun = {"key": "a", "lost_write_time_us": 0, "wait_us": 1, "beside_doubts": flags}
+    differences = row_differences([stored], [rerun], 0, has_user_metrics)
+    assert [it["column"] for it in differences] == ["conflicts", *added]

@@ -119,7 +119,9 @@ def test_stored_trials_are_found_regardless_of_the_order_of_axes_in_the_manifest
     sweep = msgspec.structs.replace(SWEEP, grids=(grid,))
     rows = run_sweep(sweep, tmp_path / "a", "local").ordered()
     results = Results(tmp_path / "a")
-    as_once = json.dumps(json.loads(results.manifest_path.read_text()), sort_keys=True)
+    as_once = json.dumps(
+        json.loads(results.manifest_path.read_text()) | {"format": 1}, sort_keys=True
+    )
     for text in (results.manifest_path.read_text(), as_once):  # earlier versions sorted the names
         results.manifest_path.write_text(text)
         manifest = results.manifest()

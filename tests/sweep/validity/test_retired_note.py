@@ -2,7 +2,7 @@
 
 import pytest
 
-from capray.sweep.validity.row_comparison import compare_with_rerun
+from capray.sweep.validity.row_comparison import compare_by_stored_columns
 
 
 @pytest.mark.parametrize(
@@ -15,5 +15,7 @@ from capray.sweep.validity.row_comparison import compare_with_rerun
     ],
 )
 def test_only_the_retired_note_is_ignored(stored, rerun, is_equal):
-    changes = compare_with_rerun({"condition_notes": stored}, {"condition_notes": rerun})
+    changes = compare_by_stored_columns(
+        {"condition_notes": stored}, {"condition_notes": rerun}, False
+    )
     assert (not changes) == is_equal

@@ -25,7 +25,6 @@ from capray.scenario.scenario import from_dict
 from capray.sweep.results import ResultsWriter
 from capray.sweep.running import trial_rows
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
-from capray.sweep.storage.stored_columns import from_stored
 from capray.sweep.validity import model_corrections, provenance
 from capray.sweep.validity.corrections import Revisions, find_corrections, revisions_of
 from capray.sweep.validity.upgrade_sample import UpgradeSample
@@ -106,7 +105,7 @@ def read_files():
 
 def read_superseded():
     lines = Path("out/superseded.jsonl").read_text().splitlines()
-    return [from_stored(json.loads(line)) for line in lines]
+    return [json.loads(line) for line in lines]
 
 
 def check(sweep=SWEEP):
@@ -318,3 +317,12 @@ def test_a_stored_row_can_rule_out_a_correction(monkeypatch, availability, is_ex
     rows = [{"availability_before": availability}]
     found = find_corrections(Revisions(11, 10), Revisions(12, 10), scenario, ["record"], rows)
     assert bool(found) == is_explained
+
+
+def test_exported_figures_are_named_as_outdated_when_trials_are_replaced(capsys):
+    store_old_results(WRONG_METRIC)
+    Path("out/figures").mkdir()
+    Path("out/figures/plot.pdf").write_text("a figure")
+    start()
+    assert "(plot.pdf) show the replaced trials, and are outdated" in capsys.readouterr().err
+    assert Path("out/figures/plot.pdf").read_text() == "a figure"

@@ -28,7 +28,7 @@ from capray.record.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import Scenario
 from capray.sweep.results import Results
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.storage.stored_columns import from_stored
+from capray.sweep.storage.migration.rows import upgrade_row
 
 METRICS = {
     "availability": "availability",
@@ -123,7 +123,7 @@ def judge_schedules(
     manifest, rows = results.manifest(), list(results.ordered())
     current = {row["record"] for row in rows}
     rows += [
-        from_stored(row)
+        upgrade_row(row)
         for row in read_disturbed_attempts(directory)
         if row["record"] not in current
     ]

@@ -78,7 +78,7 @@ def combine_digests(digests: Iterable[str]) -> str:
 def has_intact_seal(line: Row) -> bool:
     """Return whether the simulated trials of a line are still those that predicted its real trial.
 
-    A seal from version 0.5.0 covers only the first simulated trial.
+    A stored seal covers either all simulated trials or only the first.
     """
     return line["seal"] in (combine_digests(line.get("digests", ())), line["first_digest"])
 

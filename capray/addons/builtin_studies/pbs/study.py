@@ -181,6 +181,8 @@ class _BatchRerunner(TrialRerunner):
         self.observer = observer
 
     def scenario_of(self, row: Row) -> Scenario:
+        if row["key"] not in self.jobs:
+            raise invalid_value("key", row["key"], "a batch of this study in trials.jsonl")
         return scenario_of(self.jobs[row["key"]].setup)
 
     def rerun(self, rows: Sequence[Row]) -> Iterator[Row]:
@@ -227,7 +229,7 @@ def run_study(
             messages += row["messages"]
             observer.show(Progress(len(rows), len(jobs), messages, row, reused=len(done)))
         results.sort_rows(results.index())
-        return results.finish(manifest, rows), sort_rows_by_key(rows)
+        return results.finish(manifest), sort_rows_by_key(rows)
 
 
 def rerun(manifest: Manifest, engine: str, address: str | None) -> list[Row]:

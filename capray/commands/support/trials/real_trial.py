@@ -49,7 +49,7 @@ def refuse_unsupported_options(
     if story is not None and story.claim:
         raise InputError("engine: a story's `claim` can be checked only with a simulated engine")
     if used_directory is not None:
-        accepts = "a new directory or --fresh, because each real trial has different results"
+        accepts = "a new directory, because each real trial has different results"
         raise invalid_value("out", str(used_directory), accepts)
 
 

@@ -38,6 +38,7 @@ from capray.common.theme import format_count
 from capray.errors import InputError, TrialFailure, TrialsFailed, invalid_value, refused_because
 from capray.explaining.trial.fault_caveats import describe_lasting_effects, fault_notes
 from capray.measures.measure import measure
+from capray.measures.unknown_values import clear_unknown_values
 from capray.ray_actors.engines.engine import REAL, Engine
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
@@ -71,7 +72,11 @@ def run_seeds(request: RunRequest, count: int, scenario_for: Callable[[int], Sce
             "metrics": {metric.name: metric.as_json() for metric in metrics},
             "violations": problems,
             "trials": [
-                {"seed": it.seed, "digest": it.digest, "measurement": it.measurement}
+                {
+                    "seed": it.seed,
+                    "digest": it.digest,
+                    "measurement": clear_unknown_values(it.measurement),
+                }
                 for it in trials
             ],
         }

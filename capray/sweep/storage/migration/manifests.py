@@ -1,4 +1,4 @@
-"""Upgrade what earlier releases stored, when a results directory is read. No file is changed."""
+"""Upgrade the fields of a manifest that an earlier release wrote."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capray.measures.measure import renamed_metric
 from capray.scenario.faults import FLAPPING_US, Fault
 from capray.sweep.storage.migration.defaults import with_old_settings
-from capray.sweep.storage.stored_columns import current_column, from_stored
+from capray.sweep.storage.migration.rows import current_column, with_current_names
 
 if TYPE_CHECKING:
     from capray.sweep.grid import Sweep
@@ -43,10 +43,19 @@ LABELS = {
 
 
 def as_of_today(manifest: dict[str, Any], labels: Iterable[str] = ()) -> dict[str, Any]:
-    """Return a manifest in the form that this version writes. `labels` come from its first
-    trials.
+    """Return a manifest in the form that this version writes, but with its stored format and digest.
+
+    `labels` come from its first trials.
     """
-    manifest = with_old_settings(_with_current_metric_names(manifest))
+    return with_old_settings(_upgrade(manifest, labels) if manifest["format"] == 1 else manifest)
+
+
+def _upgrade(manifest: dict[str, Any], labels: Iterable[str]) -> dict[str, Any]:
+    manifest = _with_current_metric_names(manifest)
+    if sources := manifest.get("sources"):
+        # Version 0.6.0 also stored capray's files, if the user's module was in a clone of capray.
+        own = {name: it for name, it in sources.items() if not name.startswith("capray/")}
+        manifest = {**manifest, "sources": own}
     spec = manifest["spec"]
     if any(len(grid.get("over") or ()) > 1 for grid in spec.get("grids") or ()):
         spec = {**spec, "grids": _named_as(spec["grids"], list(dict.fromkeys(labels)))}
@@ -72,13 +81,13 @@ def _with_current_metric_names(manifest: dict[str, Any]) -> dict[str, Any]:
         until = {**until, "measure": renamed_metric(until["measure"]) or until["measure"]}
         manifest = {**manifest, "spec": {**manifest["spec"], "until": until}}
     if titles := manifest.get("metric_titles"):
-        manifest = {**manifest, "metric_titles": from_stored(titles)}
+        manifest = {**manifest, "metric_titles": with_current_names(titles)}
     return manifest
 
 
 def verdict_line_of_today(line: dict[str, Any]) -> dict[str, Any]:
     """Return a line of `capray differential`'s verdicts.jsonl with the current names of its metrics."""
-    line = {**line, "values": from_stored(line.get("values", {}))}
+    line = {**line, "values": with_current_names(line.get("values", {}))}
     if compared := line.get("comparison"):
         line["comparison"] = [{**it, "column": current_column(it["column"])} for it in compared]
     return line

@@ -1,4 +1,4 @@
-"""Only stored data has the metrics' stored names, and everything else has the manual's."""
+"""Only data of format 1 has the metrics' stored names, and everything else has the manual's."""
 
 import ast
 import csv
@@ -14,8 +14,8 @@ from capray.common.stored_names import METRICS, current_metric_name
 from capray.errors import TrialsFailed
 from capray.measures.measure import DEFINITION_BY_NAME, renamed_metric
 from capray.scenario.stories.story import story_from_dict
+from capray.sweep.storage.migration.rows import with_current_names
 from capray.sweep.storage.rows import digest
-from capray.sweep.storage.stored_columns import from_stored, to_stored
 
 SWEEP = capray.Sweep(
     name="names",
@@ -35,14 +35,13 @@ def test_every_stored_name_leads_to_a_metric():
     assert set(METRICS.values()) <= DEFINITION_BY_NAME.keys()
 
 
-def test_the_file_has_the_stored_names_and_every_reader_has_the_current_ones(results):
+def test_the_file_and_every_reader_have_the_current_names(results):
     line = json.loads(results.trials_path.read_text())
     with (results.path / "table.csv").open() as file:
         [cells] = csv.DictReader(file)
     [row] = results.rows()
-    assert "write_outage_us" not in line
-    assert line["gap_write_us"] == row["write_outage_us"] == int(cells["write_outage_us"])
-    for names in (row, cells, results.frame().columns):
+    assert line["write_outage_us"] == row["write_outage_us"] == int(cells["write_outage_us"])
+    for names in (line, row, cells, results.frame().columns):
         assert not list(filter(renamed_metric, names))
     assert digest([row]) == digest(results.ordered()) == results.manifest()["digest"]
 
@@ -66,9 +65,9 @@ def test_the_file_has_the_stored_names_and_every_reader_has_the_current_ones(res
         ),
     ],
 )
-def test_a_row_is_translated_in_both_directions(stored, current):
-    assert from_stored(stored) == current
-    assert to_stored(current) == stored
+def test_a_row_is_translated_only_once(stored, current):
+    assert with_current_names(stored) == current
+    assert with_current_names(current) == current
 
 
 def test_a_stored_name_is_refused_with_the_current_one(results):
@@ -117,14 +116,22 @@ def test_a_saved_story_is_read_with_its_stored_words():
 def test_a_stored_stopping_rule_is_read_with_the_current_name(results, tmp_path):
     copy = capray.Results(shutil.copytree(results.path, tmp_path / "r"))
     manifest = json.loads(copy.manifest_path.read_text())
+    manifest["format"] = 1
     manifest["spec"]["until"] = {"measure": "gap_write_us", "width": 1.0, "max_seeds": 9}
     copy.manifest_path.write_text(json.dumps(manifest))
     assert copy.manifest()["spec"]["until"]["measure"] == "write_outage_us"
 
 
-def test_a_custom_metric_may_not_take_a_stored_name(tmp_path):
-    with pytest.raises(TrialsFailed, match="'stale_share', which stored results reserve"):
-        capray.run_sweep(SWEEP, tmp_path, engine="local", measures=[lambda _: {"stale_share": 1}])
+def test_a_custom_metric_may_take_a_name_of_format_1(tmp_path):
+    measures = [lambda _: {"stale_share": 7}]
+    assert (
+        capray.run_sweep(SWEEP, tmp_path, "local", measures=measures).rows()[0]["stale_share"] == 7
+    )
+
+
+def test_a_custom_metric_with_the_name_of_a_built_in_one_is_told_another(tmp_path):
+    with pytest.raises(TrialsFailed, match="such as 'custom_timeout_fraction'"):
+        capray.run_sweep(SWEEP, tmp_path, "local", measures=[lambda _: {"timeout_fraction": 1}])
 
 
 @pytest.mark.parametrize("column", ["latency_max_us", "operations_served", "deadlocks"])
@@ -142,7 +149,7 @@ def test_a_custom_metric_is_compared_whatever_its_name(column, tmp_path):
 
 
 @pytest.mark.slow
-def test_only_one_module_names_the_stored_columns():
+def test_only_the_migration_names_the_stored_columns():
     def names_a_stored_column(path):
         constants = (it for it in ast.walk(ast.parse(path.read_text())) if type(it) is ast.Constant)
         texts = [
@@ -150,4 +157,7 @@ def test_only_one_module_names_the_stored_columns():
         ]
         return any(it.isidentifier() and current_metric_name(it) != it for it in texts)
 
-    assert list(filter(names_a_stored_column, FILES)) == [PACKAGE / "common/stored_names.py"]
+    assert list(filter(names_a_stored_column, FILES)) == [
+        PACKAGE / "common/stored_names.py",
+        PACKAGE / "sweep/storage/migration/rows.py",
+    ]
