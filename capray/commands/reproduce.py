@@ -344,20 +344,19 @@ def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
     # A script's own folder precedes PYTHONPATH, so only `capray reproduce` can use the stored code.
     sources, results = (shlex.quote(str(it)) for it in (directory / SOURCES, directory))
     remedy = f"run `PYTHONPATH={sources} capray reproduce {results}` to use the stored code"
+    uses_stored_code = (directory / SOURCES).resolve() in (Path(it).resolve() for it in sys.path)
     try:
         current = build_provenance(policies, spec).get(SOURCES, {})
     except InputError as error:
-        if (directory / SOURCES).resolve() in (Path(it).resolve() for it in sys.path):
+        if uses_stored_code:
             raise InputError(
                 f"{error}; the stored code was written for capray {manifest.get('version')}, "
                 "and CHANGELOG.md lists the names that have changed"
             ) from None
         raise InputError(f"{error}; the results include its source, so {remedy}") from None
     if changed := find_changed_files(directory, manifest[SOURCES], current):
-        print(
-            f"{', '.join(changed)}: this code has changed since the results were made; {remedy}",
-            file=sys.stderr,
-        )
+        text = f"{', '.join(changed)}: this code has changed since the results were made"
+        print(text if uses_stored_code else f"{text}; {remedy}", file=sys.stderr)
 
 
 @contextmanager

@@ -69,7 +69,7 @@ def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine
     for name in ("mine.py", "helper.py"):
         (mine / name).rename(mine / f"{name}.away")
     status, said = run_in_folder(mine, "reproduce", "a", "--engine", "local")
-    assert status == 2 and "include its source, so set PYTHONPATH=" in said
+    assert status == 2 and "include its source, so run `PYTHONPATH=" in said
     (mine / "a/sources/mine.py").rename(mine / "mine.py")
     (mine / "a/sources/helper.py").rename(mine / "helper.py")
     assert run_in_folder(mine, "reproduce", "a", "--engine", "local")[0] == 0
@@ -77,6 +77,9 @@ def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine
     (mine / "mine.py").write_text(MINE.replace("len(record.history)", "1"))
     status, said = run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
     assert status == 2 and "mine.py has changed" in said
+    # The folder of a script would precede PYTHONPATH, so the advice names another command.
+    said = run_in_folder(mine, "sweep", "sweep.toml", "--engine=local", "--out=a", "--check")[1]
+    assert "run `PYTHONPATH=a/sources capray reproduce a`" in said
 
 
 long = pytest.mark.skipif(

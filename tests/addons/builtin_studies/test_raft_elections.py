@@ -42,6 +42,8 @@ from capray.simulation.trial import Trial, simulate
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
+from capray.sweep.storage.migration.rows import select_hashed_columns
+from capray.sweep.storage.rows import hash_in_order
 from capray.sweep.study_framework.study import figures
 
 pytestmark = pytest.mark.extended
@@ -309,12 +311,13 @@ def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
 ) -> None:
     """They were of a kind of their own, which had all seeds from the start."""
     _, sweep, _ = parse_request("raft_elections", ["--range", "12-24", "--trials", "40"])
-    finished = run_sweep(sweep, tmp_path, "local")
-    digest, rows = finished.digest(), finished.ordered()
+    rows = run_sweep(sweep, tmp_path, "local").ordered()
     manifest = json.loads((tmp_path / "manifest.json").read_text())
     spec = {name: x for name, x in manifest["spec"].items() if name not in ("until", "study")}
-    old = {**manifest, "kind": "elections", "spec": {**spec, "seeds": 40}}
+    old = {**manifest, "format": 1, "kind": "elections", "spec": {**spec, "seeds": 40}}
     (tmp_path / "manifest.json").write_text(json.dumps(old))
+    digest = hash_in_order(select_hashed_columns(rows.path, iter(rows)))
+    (tmp_path / "manifest.json").write_text(json.dumps(old | {"digest": digest}))
     assert len(rows) == 40 and "The median time" in draw(tmp_path).read_text()
     assert reproduce_directory(tmp_path, "local", None, False) == 0
     assert run_sweep(sweep, tmp_path, "local").digest() == digest
