@@ -15,7 +15,7 @@ MAY_KNOW_RELEASES = (
 HAVE_OTHER_VERSIONS = ("addons/browser/packaging/pinned_packages.py",)
 RELEASE = re.compile(r"(?<![\w.])0\.\d+\.0(?![\w.]\w)")
 REVISION = re.compile(
-    r"(defaults|models|metrics)_revision|REVISION_FIELD|has_format_1", re.IGNORECASE
+    r"(defaults|models|metrics)_revision|REVISION_FIELD|stored_format", re.IGNORECASE
 )
 FORMAT = re.compile(r"""(manifest|stored)\w*(\(\))?(\[|\.get\()['"]format""")
 KNOWN_FORMATS = "manifest.get('format') not in range(1, FORMAT + 1)"

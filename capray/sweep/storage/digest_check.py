@@ -9,7 +9,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.sweep.storage.migration.rows import select_hashed_columns
+from capray.sweep.storage.migration.rows import select_hashed_columns, stored_format
 from capray.sweep.storage.rows import digest, hash_in_order
 from capray.sweep.storage.trial_lines import index_row_offsets_by_key, read_stored_rows
 from capray.sweep.storage.trials_file import file_version, stored_file
@@ -52,11 +52,13 @@ def digest_of_file(path: Path) -> str:
     The digest is computed only once for each state of the file.
     """
     file = stored_file(path)
-    return _digest_of_version(path, file_version(file)) if file.exists() else digest(())
+    if not file.exists():
+        return digest(())
+    return _digest_of_version(path, (stored_format(path), *file_version(file)))
 
 
 @lru_cache(maxsize=8)
-def _digest_of_version(path: Path, version: tuple[int, ...]) -> str:
+def _digest_of_version(path: Path, version: tuple[object, ...]) -> str:
     index = index_row_offsets_by_key(path)
     stored = read_stored_rows(path, [index[key] for key in sorted(index)], sorted(index))
     return hash_in_order(select_hashed_columns(path, stored))

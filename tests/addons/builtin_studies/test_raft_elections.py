@@ -42,8 +42,7 @@ from capray.simulation.trial import Trial, simulate
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
-from capray.sweep.storage.migration.rows import select_hashed_columns
-from capray.sweep.storage.rows import hash_in_order
+from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.study_framework.study import figures
 
 pytestmark = pytest.mark.extended
@@ -316,7 +315,7 @@ def test_results_of_an_earlier_version_can_be_rendered_reproduced_and_resumed(
     spec = {name: x for name, x in manifest["spec"].items() if name not in ("until", "study")}
     old = {**manifest, "format": 1, "kind": "elections", "spec": {**spec, "seeds": 40}}
     (tmp_path / "manifest.json").write_text(json.dumps(old))
-    digest = hash_in_order(select_hashed_columns(rows.path, iter(rows)))
+    digest = digest_of_file(rows.path)
     (tmp_path / "manifest.json").write_text(json.dumps(old | {"digest": digest}))
     assert len(rows) == 40 and "The median time" in draw(tmp_path).read_text()
     assert reproduce_directory(tmp_path, "local", None, False) == 0

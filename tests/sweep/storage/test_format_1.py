@@ -81,7 +81,10 @@ def test_a_changed_value_outside_the_digest_of_format_1_fails_the_check(cli):
 
 def grow():
     sweep = sweep_from_manifest(capray.Results("old").manifest())
-    return capray.run_sweep(replace(sweep, seeds=3), "old", "local")
+    grids = [
+        replace(sweep.grids[0], durations=["0s", "1s"])
+    ]  # The new rows sort before the old ones.
+    return capray.run_sweep(replace(sweep, grids=grids), "old", "local")
 
 
 def test_a_sweep_that_adds_a_trial_converts_the_directory_and_says_so(cli, capsys):
@@ -93,7 +96,7 @@ def test_a_sweep_that_adds_a_trial_converts_the_directory_and_says_so(cli, capsy
         in capsys.readouterr().err
     )
     assert results.manifest()["format"] == 2
-    assert [json.loads(line) for line in results.trials_path.read_text().splitlines()][:2] == before
+    assert [json.loads(line) for line in results.trials_path.read_text().splitlines()][2:] == before
     assert (
         Path("old/superseded.jsonl").read_text() == '{"key": "a", "write_outage_us": 1}\nno row\n'
     )

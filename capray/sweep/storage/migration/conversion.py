@@ -15,7 +15,7 @@ from capray.common.atomic_write import replace_generated_file
 from capray.errors import print_note
 from capray.record.stored_records import DISTURBED
 from capray.sweep.storage.manifest import FORMAT, encode_manifest, mark_unfinished, read_manifest
-from capray.sweep.storage.migration.rows import has_format_1, upgrade_row
+from capray.sweep.storage.migration.rows import stored_format, upgrade_row
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.trial_lines import (
     encode_row,
@@ -32,7 +32,7 @@ def convert_directory(directory: Path, index: dict[str, int]) -> None:
     `index` maps each trial's key to the byte offset of its row, and is updated in place.
     """
     trials_path, manifest_path = directory / "trials.jsonl", directory / "manifest.json"
-    if not (stored_file(trials_path).exists() and has_format_1(trials_path)):
+    if not stored_file(trials_path).exists() or stored_format(trials_path) != 1:
         return
     stored = read_manifest(directory)
     digest = f" Its digest so far was {stored['digest']}." if stored.get("digest") else ""

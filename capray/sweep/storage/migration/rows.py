@@ -59,12 +59,12 @@ _UNHASHED_COLUMNS = (
 _HASHED_DESPITE_START = ("gap_write_us", "gap_read_us", *_ONLY_BY_ORDER)
 
 
-def has_format_1(trials_path: Path) -> bool:
-    """Return whether the manifest beside trials.jsonl has format 1, or is missing or unreadable."""
+def stored_format(trials_path: Path) -> object:
+    """Return the format in the manifest beside trials.jsonl, or 1 if that file is missing or unreadable."""
     manifest_path = trials_path.with_name("manifest.json")
     with suppress(OSError, ValueError, KeyError, TypeError):
-        return bool(_read_format(manifest_path, file_version(manifest_path)) == 1)
-    return True
+        return _read_format(manifest_path, file_version(manifest_path))
+    return 1
 
 
 @lru_cache(maxsize=8)
@@ -75,7 +75,7 @@ def _read_format(manifest_path: Path, version: tuple[int, ...]) -> object:
 
 def upgrade_rows(trials_path: Path, stored: Iterator[Row]) -> Iterator[Row]:
     """Return the rows that are read from `trials_path` as rows of today, whatever their format."""
-    return map(upgrade_row, stored) if has_format_1(trials_path) else stored
+    return map(upgrade_row, stored) if stored_format(trials_path) == 1 else stored
 
 
 def upgrade_row(stored: Mapping[str, Any]) -> Row:
@@ -113,7 +113,7 @@ def _current_names(names: Names) -> Names:
 
 def select_hashed_columns(trials_path: Path, stored: Iterator[Row]) -> Iterator[Row]:
     """Return what the stored digest covers of the rows in `trials_path`, which is all in format 2."""
-    return map(_as_first_release_had, stored) if has_format_1(trials_path) else stored
+    return map(_as_first_release_had, stored) if stored_format(trials_path) == 1 else stored
 
 
 def _as_first_release_had(stored: Row) -> Row:
