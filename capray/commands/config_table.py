@@ -75,7 +75,8 @@ def run_fault_table(
         lines += ["", *_inputs(config, request.every_measure)]
         print("\n".join(lines if out is None else [*lines, "", f"Report: {out / PAGE}"]))
     unviolated = [it for it in constraints if not table.violating_faults(it)]
-    conclude_check(violations, config, unviolated, request.as_json)
+    risks = {name: text for it in unviolated for name, text in table.risks_of(it).items()}
+    conclude_check(violations, config, unviolated, request.as_json, risks)
 
 
 def _run_faults(

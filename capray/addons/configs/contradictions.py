@@ -98,6 +98,9 @@ def check_sources(draft: Draft, sources: Sequence[Entry], replicas: int) -> None
     is_managed = draft.servers and all(server.kind != "container" for server in draft.servers)
     if is_managed or len(literal) == len(sources) >= replicas:
         draft.settle(TOPOLOGY)
+    elif 0 < len(literal) < replicas:
+        clause = f"this is true of all {replicas} replicas, although the files give the source of only {len(literal)}"
+        draft.guess(TOPOLOGY, clause)
 
 
 def _normalize_address(address: str) -> str:

@@ -97,13 +97,14 @@ OF_FILES = (
         IMAGE_SCRIPTS,
         "the scripts of the images, charts and operators change no modelled setting",
         "the settings of a running container",
+        "correct any that differs from the simulated one with --set before you accept the premise",
         applies=lambda draft: any(one.nodes or one.image for one in draft.sections),
     ),
     Premise(
         EFFECTIVE_SETTINGS,
         "",
         "the settings of a running server",
-        "pass those with --config",
+        "pass them with --config",
         applies=lambda draft: EFFECTIVE_SETTINGS in draft.guesses,
     ),
 )
@@ -134,7 +135,9 @@ def state_premises(
                 status=status,
                 value=", and that ".join(clauses),
                 affects=premise.affects,
-                command=dump if dump and premise in OF_FILES else premise.command,
+                command=f"{premise.command} with {dump}"
+                if dump and premise in OF_FILES
+                else premise.command,
                 remedy=premise.remedy.format_map(values),
             )
         )

@@ -26,11 +26,11 @@ from capray.addons.configs.source import replace_fields
 from capray.addons.configs.table_of_faults.fault_table import FaultTable, simulate_manual_promotion
 from capray.addons.configs.table_of_faults.open_premises import (
     describe_assumed_premises,
-    list_open_premises,
 )
 from capray.addons.configs.table_of_faults.requirements import (
     describe_accepted_keys,
     describe_unconfirmed_results,
+    list_open_premises,
     why_requirements_cannot_pass,
     with_risks_of_faults,
 )
@@ -57,8 +57,8 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
         for requirement in question.requirements
         if (reason := why_requirements_cannot_pass(config, requirement.measure))
     ]
-    if problems:
-        premises = list_open_premises(config, (it.measure for it in question.requirements))
+    if config and problems:
+        premises = list_open_premises(config, [it.measure for it in question.requirements])
         raise InputError("\n".join([f"require: {'; '.join(problems)}", *premises]))
     policy = question.stores[0]
     overridden = {*overridden, *(config.fixed if config else ())}

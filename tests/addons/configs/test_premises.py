@@ -1,6 +1,7 @@
 """`--require` passes only if every premise of its conditions is settled or accepted."""
 
 import json
+import re
 import shlex
 from pathlib import Path
 
@@ -254,7 +255,7 @@ def test_every_command_lists_the_open_premise_with_its_value_and_its_check(
     assert [line for line in err.splitlines() if line.startswith("  - ")] == [
         (
             "  - release (open): It is assumed that the servers behave like ZooKeeper 3.8. "
-            "Check `zkServer.sh version`."
+            "Check `zkServer.sh version`, and accept the premise if the assumption is close enough."
         )
     ]
     assert err.endswith(": --accept-unmodelled release\n")
@@ -275,10 +276,23 @@ def test_a_violation_comes_before_the_open_premises(run, seeds):
 
 
 @pytest.mark.extended
+def test_the_last_line_of_a_failure_is_enough_to_pass_and_the_pass_repeats_each_name(run):
+    files = {"my.cnf": f"{MYSQL['my.cnf']}\nbinlog_do_db=shop"}
+    options = "--nodes 2 --total-rate 4 --no-advice --require lost_writes=0"
+    accepting = run(files, options)[2].splitlines()[-1].partition(": ")[2]
+    status, out, _ = run(files, f"{options} {accepting}")
+    names = accepting.split()[1::2]
+    assert status == 0
+    assert {"release", "binlog_do_db", "manual-promotion"} < set(names)
+    summary = out.partition("The check of lost_writes=0 passed")[2]
+    assert set(re.findall(r"- (\S+) \(accepted\)", summary)) == set(names)
+
+
+@pytest.mark.extended
 def test_python_applies_the_same_rule(tmp_path):
     config = read(tmp_path, {"etcd.conf.yml": "election-timeout: 500"}, nodes=1)
     assert capray.simulate_faults(config, ["lost_writes=0"])["violations"] == [
-        "lost_writes=0 cannot be confirmed, because the premise release is open"
+        "lost_writes=0 cannot be confirmed, because the premise `release` is open"
     ]
     assert not capray.simulate_faults(config, ["lost_writes=0"], 0, ["release"])["violations"]
 

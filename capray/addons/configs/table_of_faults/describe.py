@@ -23,7 +23,7 @@ from capray.addons.configs.table_of_faults.fault_trials import (
     worst_of_family,
     worst_row,
 )
-from capray.addons.configs.table_of_faults.open_premises import describe_premise
+from capray.addons.configs.table_of_faults.open_premises import describe_premise, name_open_premises
 from capray.addons.configs.table_of_faults.read_routing import describe_read_routing
 from capray.addons.configs.table_of_faults.requirements import (
     POWER_FAILURE,
@@ -65,7 +65,7 @@ def title(config: ClusterConfig) -> str:
 
 # ---- the summary ---------------------------------------------------------------------------------
 def headline(table: FaultTable) -> str:
-    """Return one sentence on the most harmful fault, with the open premises and the voters' zones."""
+    """Return a sentence on the most harmful fault and the voters' zones, and one on open premises."""
     worst, config, is_safe = table.worst, table.config, not describe_loss_doubts(table, table.rows)
     if any(worst.outcome):
         level = f" at consistency level {worst.level}" if worst.level else ""
@@ -77,12 +77,11 @@ def headline(table: FaultTable) -> str:
         if is_confirmed(table, STALE):
             harms.append("causes a stale read")
         result = f"none of these faults {join_names(harms or ['has a confirmed result'], 'or')}"
-    names = [it.name for it in (config.premises if config else ()) if it.status == "open"]
-    unsettled = f"the open premises hold ({', '.join(names)})" if names else ""
-    clauses = [_voter_zones(table).assumption, describe_accepted_keys(config), unsettled]
+    clauses = [_voter_zones(table).assumption, describe_accepted_keys(config)]
     if assumed := " and that ".join(filter(None, clauses)):
         result += f", assuming that {assumed}"
-    return f"{_capitalize(result)}."
+    premises = name_open_premises(config.premises if config else ())
+    return f"{_capitalize(result)}.{premises and f' This is unconfirmed while {premises}.'}"
 
 
 def _voter_zones(table: FaultTable) -> VoterZones:

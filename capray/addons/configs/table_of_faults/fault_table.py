@@ -134,8 +134,10 @@ class FaultTable(NamedTuple):
         """A clause on each way to lose writes that no row shows, by the name that accepts it."""
         advice, settings = advice_of(self.scenario.policy), self.scenario.policy_settings
         risks = {}
-        if self.manual_promotion_loss_us:
-            risks[MANUAL_PROMOTION] = "a promotion by hand would lose writes"
+        if lost_us := self.manual_promotion_loss_us:
+            risks[MANUAL_PROMOTION] = (
+                f"a promotion by hand would lose writes, up to {format_duration(lost_us)} of them in the table"
+            )
         if self.scenario.nodes == 1:
             return risks
         if (timeout_us := advice.longest_timeout_us(settings)) > LONGEST_DETECTION_US:
@@ -166,29 +168,38 @@ class FaultTable(NamedTuple):
         if violated := self.violating_faults(constraint):
             return f"{constraint.text} is violated when {', or '.join(violated)}"
         unknown: dict[str, list[str]] = {}
-        lasting: dict[str, list[str]] = {}
         for row in self._rows_for(constraint):
             if reason := _why_trials_cannot_decide(constraint, row):
                 unknown.setdefault(reason, []).append(_name(row))
-            elif not row.fault.is_short and (
-                reason := max(why_fault_is_too_short(constraint, one) for one in row.all_trials)
-            ):
-                lasting.setdefault(reason, []).append(_name(row))
         reasons = [
             *_join_rows(unknown),
             why_requirements_cannot_pass(self.config, constraint.measure),
         ]
-        risks = {LONGER_FAULT: ", and ".join(_join_rows(lasting))}
-        if self.config and self.config.unread_stop_keys:
-            risks[STOP_HOOK] = describe_unread_stop_keys(self.config)
-        if constraint.measure.startswith("lost_write"):
-            risks |= self.risks
         accepted = {*self.config.accepted_risks} if self.config else set()
         if self.config and self.config.accepts_manual_promotion:
             accepted.add(MANUAL_PROMOTION)
-        reasons += [with_accept_option(t, [n]) for n, t in risks.items() if t and n not in accepted]
+        reasons += [
+            with_accept_option(t, [n])
+            for n, t in self.risks_of(constraint).items()
+            if n not in accepted
+        ]
         because = ", and because ".join(filter(None, reasons))
         return because and f"{constraint.text} cannot be confirmed, because {because}"
+
+    def risks_of(self, constraint: Constraint) -> dict[str, str]:
+        """Return a clause on each risk for a condition that no row covers, by the risk's name."""
+        lasting: dict[str, list[str]] = {}
+        for row in self._rows_for(constraint):
+            if row.fault.is_short or _why_trials_cannot_decide(constraint, row):
+                continue
+            if reason := max(why_fault_is_too_short(constraint, one) for one in row.all_trials):
+                lasting.setdefault(reason, []).append(_name(row))
+        risks = {
+            LONGER_FAULT: ", and ".join(_join_rows(lasting)),
+            STOP_HOOK: describe_unread_stop_keys(self.config),
+            **(self.risks if constraint.measure.startswith("lost_write") else {}),
+        }
+        return {name: clause for name, clause in risks.items() if clause}
 
     def _rows_for(self, constraint: Constraint) -> list[FaultRow]:
         """Return the rows that decide a condition, of which some exist only for planned stops."""

@@ -1,14 +1,17 @@
 """Find the premises that keep a condition of `--require` from passing, and describe premises."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from capray.addons.configs.cluster import ClusterConfig, StatedPremise
 from capray.common.theme import join_names
 from capray.measures.measure import definition_of, phase_of
 
-ACCEPT_OPTION = "--accept-unmodelled"
 _OF_WRITES = ("lost_writes", "lost_write_time_us", "write_outage_us", "durable_write_outage_us")
 _OF_REPLICAS = ("slowest_node_write_outage_us", "convergence_us", "restart_time_us")
+_SCOPES = {
+    "reads": " This matters only to conditions on metrics that count reads.",
+    "recovery": " This matters only to conditions that include the time after a fault.",
+}
 _STATUSES = {"files": "settled by the files", "option": "settled by an option"}
 
 
@@ -37,9 +40,9 @@ def find_premises(
     ]
 
 
-def name_open_premises(config: ClusterConfig | None, column: str) -> str:
-    """Return a clause that names the open premises of a condition on `column`, or ""."""
-    names = [premise.name for premise in find_premises(config, "open", [column])]
+def name_open_premises(premises: Iterable[StatedPremise]) -> str:
+    """Return a clause that names those of the `premises` which are open, or ""."""
+    names = [f"`{premise.name}`" for premise in premises if premise.status == "open"]
     clause = "the premise {} is open" if len(names) == 1 else "the premises {} are open"
     return clause.format(join_names(names)) if names else ""
 
@@ -52,27 +55,8 @@ def describe_premise(premise: StatedPremise) -> str:
     assumption = f"{heading}: It is assumed that {premise.value}."
     if premise.status == "accepted":
         return assumption
-    return f"{assumption} Check {premise.command}{premise.remedy and f', and {premise.remedy}'}."
-
-
-def list_open_premises(config: ClusterConfig | None, columns: Iterable[str]) -> list[str]:
-    """Return a line for each open premise of conditions on `columns`, and one on accepting them."""
-    premises = find_premises(config, "open", columns)
-    if not premises:
-        return []
-    options = " ".join(f"{ACCEPT_OPTION} {premise.name}" for premise in premises)
-    return [
-        "A premise is a fact that decides the result, and it is open if your files do not state it:",
-        *_as_bullets(premises),
-        f"Accept each remaining premise that is true of your cluster: {options}",
-    ]
-
-
-def list_accepted_premises(config: ClusterConfig | None, columns: Iterable[str]) -> list[str]:
-    """Return the lines that repeat the accepted premises after conditions on `columns` have passed."""
-    premises = find_premises(config, "accepted", columns)
-    heading = "The conditions hold, provided that the premises which you accepted are true:"
-    return [heading, *_as_bullets(premises)] if premises else []
+    remedy = premise.remedy or "accept the premise if the assumption is close enough"
+    return f"{assumption}{_SCOPES.get(premise.affects, '')} Check {premise.command}, and {remedy}."
 
 
 def describe_assumed_premises(config: ClusterConfig) -> str:
@@ -80,7 +64,3 @@ def describe_assumed_premises(config: ClusterConfig) -> str:
     assumed = [premise for premise in config.premises if premise.status not in _STATUSES]
     clauses = "; ".join(f"that {premise.value} ({premise.name})" for premise in assumed)
     return clauses and f"it is assumed {clauses}"
-
-
-def _as_bullets(premises: Sequence[StatedPremise]) -> list[str]:
-    return [f"  - {describe_premise(premise)}" for premise in premises]

@@ -10,7 +10,7 @@ stale reads and convergence. An open premise (`open_premises.py`) is accepted in
 """
 
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import pairwise
 
 from msgspec.structs import replace
@@ -20,7 +20,7 @@ from capray.addons.configs.entries import normalize
 from capray.addons.configs.premise import COORDINATION, RELEASE
 from capray.addons.configs.source import replace_fields
 from capray.addons.configs.table_of_faults.open_premises import (
-    ACCEPT_OPTION,
+    describe_premise,
     find_premises,
     name_open_premises,
 )
@@ -32,6 +32,7 @@ from capray.measures.service import clients
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.faults import Fault
 
+ACCEPT_OPTION = "--accept-unmodelled"
 MANUAL_PROMOTION = "manual-promotion"
 POWER_FAILURE = "power-failure"
 UNEXPIRED_TIMEOUT = "unexpired-timeout"
@@ -240,14 +241,53 @@ def describe_unconfirmed_results(config: ClusterConfig | None) -> str:
 
 def why_requirements_cannot_pass(config: ClusterConfig | None, column: str = "") -> str:
     """Return why a cluster confirms no condition on `column` and what to do about it, or ""."""
-    reasons = [name_open_premises(config, column)]
+    reasons = [name_open_premises(find_premises(config, "open", [column]))]
     if config and (because := describe_unconfirmed_keys(config, column)):
         names = [*config.unsafe, *_keys_for_column(config, column)]
         reasons.insert(0, with_accept_option(because, names))
     return ", and because ".join(filter(None, reasons))
 
 
+def list_open_premises(
+    config: ClusterConfig, columns: Sequence[str], risks: Iterable[str] = ()
+) -> list[str]:
+    """Return a line for each open premise of conditions on `columns`, between two explanations.
+
+    The last line has the options that accept those premises, the unsafe keys and the further `risks`.
+    """
+    premises = find_premises(config, "open", columns)
+    if not premises:
+        return []
+    keys = [
+        key for column in columns for key in (*config.unsafe, *_keys_for_column(config, column))
+    ]
+    others = [*keys, *(risk for risk in risks if risk not in config.accepted_risks)]
+    options = _accept_options([*(premise.name for premise in premises), *others])
+    return [
+        "A premise is a fact that decides the result, and it is open if your files do not state it:",
+        *(f"  - {describe_premise(premise)}" for premise in premises),
+        f"Then accept each remaining premise that is true{', and each risk that you can bear' * bool(others)}: {options}",
+    ]
+
+
+def list_accepted(
+    config: ClusterConfig, columns: Sequence[str], risks: Mapping[str, str]
+) -> list[str]:
+    """Describe each accepted premise of conditions on `columns`, and each accepted risk.
+
+    `risks` has clauses on the risks that do not come from the files.
+    """
+    lines = list(map(describe_premise, find_premises(config, "accepted", columns)))
+    for name in config.accepted_risks:
+        reason = risks.get(name) or config.reasons.get(name, "the simulation does not cover it")
+        lines.append(f"{name} (accepted): This is a risk, because {reason}.")
+    return lines
+
+
 def with_accept_option(reason: str, names: Sequence[str]) -> str:
     """Return a clause on a risk, followed by the options that accept the risk by its `names`."""
-    options = shlex.join(word for name in names for word in (ACCEPT_OPTION, name))
-    return f"{reason} (to accept that risk, add {options})"
+    return f"{reason} (to accept that risk, add {_accept_options(names)})"
+
+
+def _accept_options(names: Iterable[str]) -> str:
+    return shlex.join(word for name in dict.fromkeys(names) for word in (ACCEPT_OPTION, name))

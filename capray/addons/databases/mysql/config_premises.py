@@ -53,7 +53,7 @@ PREMISES = (
         FAILOVER,
         _describe_failover,
         "whether a tool such as Orchestrator runs",
-        "give its delay with --set promote_after=TIME (0s for none)",
+        "either give its delay with --set promote_after=TIME or accept the premise",
         ("promote_after",),
         applies=has_replicas,
     ),

@@ -223,6 +223,9 @@ def complete_zookeeper(draft: Draft) -> None:
             )
             draft.report(weighted[1], reason=reason)
             draft.nearest = "The hierarchical quorum is simulated as a plain majority"
+    if not (listed or started):
+        clause = "they form an ensemble, although a zoo.cfg without server.N lines runs standalone"
+        draft.guess(NODES, clause)
     _complete_read_only_mode(draft)
     has_listed_size = draft.set_nodes(listed or started)
     if has_listed_size and listed:

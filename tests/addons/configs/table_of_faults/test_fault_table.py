@@ -186,8 +186,8 @@ def test_headline_states_the_result_and_names_the_open_premises(tmp_path):
     premises = capray.read_config(tmp_path / "zoo.cfg", nodes=3).premises
     table = table_of(harm(lost_s=3), nearest="X is Y", premises=premises, notes=["Z."])
     assert describe.headline(table) == (
-        "If the leader crashes, 3 s of acknowledged writes are lost, assuming that the open "
-        "premises hold (topology, reads, release)."
+        "If the leader crashes, 3 s of acknowledged writes are lost. This is unconfirmed while the "
+        "premises `topology`, `reads` and `release` are open."
     )
     assert describe.notes_on_files(table.config) == ["X is Y.", "Z."]
 
