@@ -79,7 +79,7 @@ def write_comparisons(
     sections += [_list_trials(results, legend), definitions_section()]
     title = join_names(legend)
     heading = (
-        f"{comparisons[0][0].effect} {comparisons[0][0].headline}".lstrip()
+        comparisons[0][0].effect or comparisons[0][0].headline
         if len(results) == 2
         else f"A comparison of {len(results)} results"
     )
@@ -120,7 +120,8 @@ def comparison_section(narration: NarratedComparison, in_figure: Sequence[str], 
         html.escape(name if drawn in name else f"{name} ({drawn})")
         for name, drawn in zip(narration.names, in_figure)
     )
-    opening = html.escape(f"{narration.opening} {narration.scope}")
+    count = narration.headline if narration.effect else ""  # Otherwise it is the page's heading.
+    opening = html.escape(" ".join(filter(None, (narration.opening, count, narration.scope))))
     notes = "".join(f"<p>{html.escape(note)}</p>" for note in narration.notes)
     heading = f"<h2>Changes from {first} to {second}</h2>"
     return f"<section id={anchor}>{heading}<p>{opening}</p>{figure}{table}{notes}</section>"
