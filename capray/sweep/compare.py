@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from html import escape
 from itertools import product
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
@@ -79,6 +79,7 @@ from capray.sweep.results import (
     resolve_metric_column,
 )
 from capray.sweep.running.adaptive_seeds import standard_metric_names
+from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.storage.digest_check import describe_digest_mismatch
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, results_directory
@@ -221,9 +222,8 @@ def without_needless_provable_losses(
 def _numeric_columns(rows: Sequence[Row]) -> set[str]:
     return {
         name
-        for row in rows
-        for name, value in row.items()
-        if isinstance(value, (int, float)) or name == "linearizable"
+        for name in column_names(rows)
+        if name == "linearizable" or any(isinstance(row.get(name), (int, float)) for row in rows)
     }
 
 
@@ -418,17 +418,44 @@ def compare_results(
         >>> same.passed, same.spec_differences
         (True, [])
     """
-    results = [Results(results_directory(*side)) for side in zip((first, second), SIDES)]
-    manifests = [side.manifest() for side in results]
-    a, b = map(_read_rows, results)
-    named, limits = resolve_metric_column_names(a, b, metrics, _as_thresholds(threshold))
+    sources = (results_directory(*side) for side in zip((first, second), SIDES))
+    old, new = map(read_compared_result, sources)
+    return compare_loaded_results(old, new, metrics, _as_thresholds(threshold), pairs or {})
+
+
+class ComparedResult(NamedTuple):
+    """One side of a comparison."""
+
+    directory: Path
+    manifest: Manifest
+    rows: Sequence[Row]
+
+
+def read_compared_result(directory: Path) -> ComparedResult:
+    """Read a results directory. The rows are compact, because a comparison keeps all in memory."""
+    results = Results(directory)
+    manifest = results.manifest()
+    rows = require_coordinate_columns(results.ordered().load(), directory)
+    return ComparedResult(directory, manifest, with_failed_requests(rows))
+
+
+def compare_loaded_results(
+    first: ComparedResult,
+    second: ComparedResult,
+    metrics: Sequence[str],
+    limits: Thresholds,
+    pairs: Mapping[str, str],
+) -> Comparison:
+    """Compare two results that have been read. `compare_results` describes the arguments."""
+    manifests = first.manifest, second.manifest
+    a, b = first.rows, second.rows
+    named, limits = resolve_metric_column_names(a, b, metrics, limits)
     custom = {name for side in manifests for name in side.get("custom_columns", ())}
     wanted = list(
         dict.fromkeys([*(named or default_metrics_to_compare(a, b, custom)), *limits.own])
     )
     # Real servers are not deterministic, so two trials with the same seed do not form a pair.
     is_paired = not any(side["kind"] == "recorded" or is_real(side) for side in manifests)
-    pairs = pairs or {}
     revision = min(side.get(METRICS_REVISION, 0) for side in manifests)
     trials = compare_paired_trials(a, b, pairs, revision)
     if PROVABLE_LOSSES in wanted and PROVABLE_LOSSES not in (*named, *limits.own):
@@ -443,7 +470,7 @@ def compare_results(
     only_seeds_differ = (
         is_paired and not trials.differing and _differ_only_in_seeds(manifests, a, b, pairs)
     )
-    caveats = unchecked + _describe_doubtful_files(*results)
+    caveats = unchecked + _describe_doubtful_files(first, second)
     # Real servers and imported histories cannot show every loss, but a simulation must.
     required = wanted + _list_unchecked_damage(b, wanted) if is_paired and not named else wanted
     matched = match_point_values(a, b, required, pairs)
@@ -473,14 +500,12 @@ def compare_results(
     )
 
 
-def _describe_doubtful_files(first: Results, second: Results) -> list[str]:
+def _describe_doubtful_files(first: ComparedResult, second: ComparedResult) -> list[str]:
     """Return a caveat if the second result is incomplete, or if rows do not match their digest."""
-    mismatches = filter(None, (describe_digest_mismatch(side.path) for side in (first, second)))
-    return [*([] if second.manifest().get("digest") else [INCOMPLETE]), *mismatches]
-
-
-def _read_rows(results: Results) -> Sequence[Row]:
-    return with_failed_requests(require_coordinate_columns(list(results.ordered()), results.path))
+    mismatches = filter(
+        None, (describe_digest_mismatch(side.directory) for side in (first, second))
+    )
+    return [*([] if second.manifest.get("digest") else [INCOMPLETE]), *mismatches]
 
 
 def _list_stand_ins(measures: Sequence[str]) -> list[str]:
@@ -571,7 +596,7 @@ def _list_unchecked_damage(rows: Sequence[Row], compared: Sequence[str]) -> list
     `compared` names the columns that are compared. A column can be missing from it because only one
     of the two results has values for that column.
     """
-    columns = {name for row in rows for name in row} - {*compared, PROVABLE_LOSSES}
+    columns = set(column_names(rows)) - {*compared, PROVABLE_LOSSES}
     return sorted(name for name in columns if is_anomaly_total(name) and is_damage(name))
 
 
@@ -609,7 +634,7 @@ def resolve_metric_column_names(
     """
     if not metrics and not limits.own:
         return [], limits
-    columns = {name for rows in (a, b) for row in rows for name in row}
+    columns = set(column_names([*a, *b]))
     own = {resolve_metric_column(name, columns): limit for name, limit in limits.own.items()}
     for column, limit in own.items():
         if limit > 1 and unit_of(column) == "share":

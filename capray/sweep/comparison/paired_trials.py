@@ -16,6 +16,7 @@ from capray.common.theme import format_count
 from capray.measures.corrections import is_known_at_revision
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.comparison.point_matching import Place, group_by_point, match_points, place_of
+from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS
 
 
@@ -103,7 +104,7 @@ def compare_paired_trials(
 
 def _metric_columns(rows: Iterable[Row]) -> set[str]:
     """Return the columns that hold a trial's outcome, and not its name or its wall-clock time."""
-    columns = {name for row in rows for name in row} - NON_METRIC_COLUMNS
+    columns = set(column_names(rows)) - NON_METRIC_COLUMNS
     return {name for name in columns if not name.startswith(("wall_", AXIS_PREFIX))}
 
 
