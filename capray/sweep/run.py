@@ -63,8 +63,9 @@ def run_sweep(
 
     Trials that the directory already has are not run again. Each trial is stored as soon as it
     ends, so an interrupted sweep loses only the trials that were running. The sweep may have more
-    configurations, cluster sizes, durations or seeds than the stored sweep. If an upgrade of capray
-    has corrected stored trials, their rows are replaced, and kept in superseded.jsonl.
+    configurations, cluster sizes, durations or seeds than the stored sweep. For a further or an
+    edited custom metric, the stored trials are replayed. Their rows are then replaced, and kept in
+    superseded.jsonl. The same happens if an upgrade of capray has corrected stored trials.
 
     Args:
         sweep: The specification of the sweep.

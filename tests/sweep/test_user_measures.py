@@ -73,13 +73,13 @@ def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine
     (mine / "a/sources/mine.py").rename(mine / "mine.py")
     (mine / "a/sources/helper.py").rename(mine / "helper.py")
     assert run_in_folder(mine, "reproduce", "a", "--engine", "local")[0] == 0
-    # what it says now is another sweep's
     (mine / "mine.py").write_text(MINE.replace("len(record.history)", "1"))
-    status, said = run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
-    assert status == 2 and "mine.py has changed" in said
     # The folder of a script would precede PYTHONPATH, so the advice names another command.
     said = run_in_folder(mine, "sweep", "sweep.toml", "--engine=local", "--out=a", "--check")[1]
     assert "run `PYTHONPATH=a/sources capray reproduce a`" in said
+    status, said = run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
+    assert status == 0
+    assert "Only their custom metrics differ" in " ".join(said.split())
 
 
 long = pytest.mark.skipif(

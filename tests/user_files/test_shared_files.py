@@ -155,10 +155,11 @@ def test_a_large_tracked_file_gets_only_a_digest_unless_it_is_listed(project, ca
     assert sweep() == ({"mine.py"}, {"mine.py", "limit.csv"})
     assert "only a digest of limit.csv" in capsys.readouterr().err
     write_files(project, {"limit.csv": "2" + "\n" * 1_000_000})
-    with pytest.raises(InputError, match="limit.csv has changed"):
-        sweep(2)
-    write_files(project, {"limit.csv": "1" + "\r\n" * 1_000_000})
+    sweep(2)
+    assert "may have changed with limit.csv" in capsys.readouterr().err
+    write_files(project, {"limit.csv": "2" + "\r\n" * 1_000_000})
     assert sweep(2, ["limit.csv"]) == ({"mine.py", "limit.csv"},) * 2
+    assert "may have changed" not in capsys.readouterr().err
 
 
 def test_listed_files_and_folders_are_stored_and_sent_as_the_sweep_grows(any_project):
@@ -253,7 +254,7 @@ def test_other_custom_code_is_checked_with_one_trial_of_each_configuration(proje
 
 
 @pytest.mark.extended
-def test_formatting_docstrings_and_line_endings_are_no_change(project, run_in_folder):
+def test_formatting_docstrings_and_line_endings_are_no_change(project, run_in_folder, capsys):
     write_files(project, {"limit.csv": "1\n"})
     write_metric(READS_LIMIT)
     track(project, ".")
@@ -270,10 +271,11 @@ def test_formatting_docstrings_and_line_endings_are_no_change(project, run_in_fo
     assert reuse_trials_of_fewer_seeds(build_sweep_manifest(build_sweep(2), "local", ""), Path("b"))
     assert len(run_sweep(build_sweep(2), "b", engine="local").rows()) == 4
     sweep(2)
+    assert "may have changed" not in capsys.readouterr().err
     write_metric(f"1 * {READS_LIMIT}")
     shutil.copy("mine.py", "out/sources")  # An edited copy proves nothing.
-    with pytest.raises(InputError, match="mine.py has changed"):
-        sweep(3)
+    sweep(3)
+    assert "may have changed with mine.py" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -396,5 +398,5 @@ def test_a_stored_name_outside_the_results_is_no_earlier_copy(project):
     manifest["sources"]["../../mine.py"] = manifest["sources"]["mine.py"]
     results.manifest_path.write_text(json.dumps(manifest))
     assert results._find_earlier_copies({}).keys() == {"mine.py"}
-    with pytest.raises(InputError, match="../../mine.py has changed"):
-        sweep()
+    sweep()
+    assert results.manifest()["sources"].keys() == {"mine.py"}

@@ -4,7 +4,7 @@ Finished rows do not stay in memory, apart from bookkeeping such as their keys a
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, cast
 
 from capray.common.plain_data import Row
@@ -42,9 +42,15 @@ from capray.sweep.storage.migration.resuming import (
 )
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.validity.corrections import describe_corrections
+from capray.sweep.validity.private_cache import delete_rerun_rows
 from capray.sweep.validity.provenance import build_provenance
-from capray.sweep.validity.superseded_rows import note_digests, note_superseded_rows, supersede_rows
-from capray.sweep.validity.verification import TrialRerunner
+from capray.sweep.validity.superseded_rows import (
+    note_digests,
+    note_superseded_rows,
+    replace_rows,
+    supersede_rows,
+)
+from capray.sweep.validity.verification import TrialRerunner, Verification
 from capray.user_files.source_notes import are_results_temporary
 
 MISSING_FILE_ERROR = re.compile("FileNotFoundError|ModuleNotFoundError|No such file")
@@ -107,30 +113,39 @@ class StoredSweep:
         self.stopping_values: dict[str, Any] = {}  # The stopping rule's metric, by trial key.
 
     def resume(self, reruns: TrialRerunner) -> None:
-        """Take over the rows of earlier runs, and replace those that a correction has changed.
+        """Take over the rows of earlier runs, and replace those whose values have changed.
 
-        `reruns` has computed the new rows, when the directory was opened. The old rows move to
-        superseded.jsonl.
+        The cause is a correction, or a further or an edited custom metric. `reruns` has computed the
+        new rows, when the directory was opened. The old rows move to superseded.jsonl.
         """
-        stored = LazyRows(self.results.trials_path, self.index)
-        for row in stored if self.sweep.until else ():
+        verified = self.results.verification
+        if verified and self.index and (verified.corrections or verified.changed_metrics):
+            self._replace_rows(verified, reruns.sites)
+        for row in LazyRows(self.results.trials_path, self.index) if self.sweep.until else ():
             self._remember_stopping_value(row)
-        if (verified := self.results.verification) and verified.corrections:
-            # A real trial on a busy machine may have been set aside since its verification.
-            rows = {key: row for key, row in verified.replacements.items() if key in self.index}
-            self.uncorrected_digest = digest_of_file(self.results.trials_path)
-            rules = describe_corrections(verified.corrections)
-            note_superseded_rows(self.results, len(rows), len(self.index), rules)
-            self._log_reused_trials()
-            supersede_rows(self.results, self.index, list(rows), self.manifest)
-            self.reused = len(self.index)
-            for key, row in rows.items():
-                if key in reruns.sites:  # A real trial was only measured again.
-                    self.log.add([key], reruns.sites[key], row["nodes"])
-                self._append_row(row)
         # With corrected values, a point may need fewer seeds than it has.
         if self.sweep.until and (self.results.path / SUPERSEDED_FILE).exists():
             self.surplus = set(self.index)
+
+    def _replace_rows(self, verified: Verification, sites: Mapping[str, Site]) -> None:
+        """Store the rows that `verified` has computed anew, and the manifest that describes them."""
+        results = self.results
+        # A real trial on a busy machine may have been set aside since its verification.
+        rows = {key: row for key, row in verified.replacements.items() if key in self.index}
+        if rows:
+            self.uncorrected_digest = digest_of_file(results.trials_path)
+            rules = describe_corrections(verified.corrections)
+            note_superseded_rows(results, len(rows), len(self.index), rules)
+        self._log_reused_trials()
+        for key in filter(sites.__contains__, rows):  # A real trial was only measured again.
+            self.log.add([key], sites[key], rows[key]["nodes"])
+        kept_columns = frozenset() if verified.changed_metrics else results.custom_columns
+        results.custom_columns = kept_columns.union(verified.custom_columns)
+        replace_rows(results, self.index, rows, self.manifest)
+        delete_rerun_rows(results.path)
+        self.reused = len(self.index) - len(rows)
+        for key in rows:
+            verified.remember_new_row(self.index[key])
 
     def claim(self, keys: list[str]) -> bool:
         """Note that the sweep needs the rows with these keys, and return whether all are stored."""

@@ -102,6 +102,8 @@ def _needs_no_verification(directory: Path, stored: Manifest, wanted: Manifest) 
 def _is_smaller_sweep(stored: Spec, wanted: Spec) -> bool:
     """Return whether the specification `wanted` has every trial of `stored`, and further trials."""
     wanted = json.loads(json.dumps(wanted))
+    if stored.get("measures") != wanted.get("measures"):
+        return False  # A further metric needs every trial to run again.
     fixed = {**stored, "name": wanted["name"]}
     if until := fixed.pop("until", None):
         fixed["seeds"] = until["max_seeds"]

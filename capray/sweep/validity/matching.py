@@ -3,8 +3,8 @@
 The two specifications need not be written alike. A default can be written out, a duration can have
 another unit, and lists can have another order, without any change to a trial.
 
-The option `--check` requires exactly the same trials. A resumed sweep may also gain points and
-seeds. It may not lose any, because the directory would then hold trials that its manifest does not
+The option `--check` requires exactly the same trials. A resumed sweep may also gain points, seeds
+and custom metrics. It may not lose any, because the directory would then hold trials that its manifest does not
 describe.
 """
 
@@ -46,6 +46,7 @@ from capray.sweep.storage.migration.resuming import with_length_like
 from capray.sweep.storage.trials_file import stored_file
 from capray.sweep.user_measures import register_user_measures
 from capray.sweep.validity.changed_defaults import ChangedDefaults
+from capray.sweep.validity.changed_metrics import may_measure_again
 from capray.sweep.validity.identity import TrialIdentity, decide
 from capray.user_files.changed_files import find_changed_files
 
@@ -55,7 +56,7 @@ def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str
     stored = read_manifest(directory)
     if difference := describe_spec_change(stored, manifest, may_grow=True):
         return difference
-    if not stored_file(directory / "trials.jsonl").exists():
+    if not stored_file(directory / "trials.jsonl").exists() or may_measure_again(manifest):
         return ""
     recorded = stored.get(SOURCES, {})
     changed = find_changed_files(directory, recorded, manifest.get(SOURCES, {}))
@@ -155,13 +156,17 @@ def describe_changed_trials(
 ) -> str:
     """Say how the trials of `wanted` differ from those of `stored`, or return "" if they do not.
 
-    If `may_grow` is true, as for a resumed sweep, further points and seeds in `wanted` are no
+    If `may_grow` is true, as for a resumed sweep, further points, seeds and metrics are no
     difference. Writing `60s` as `1min` then is one, because it would change the stored rows' keys.
     With `defaults`, the values that differ only because of a new default do not count either.
 
     Raises InputError if a scenario of `wanted` is invalid.
     """
     old_fields, new_fields = map(fields_of_all_points, (stored, wanted))
+    if may_grow:
+        old_metrics, new_metrics = old_fields.pop("measures"), new_fields.pop("measures")
+        if lacking := [name for name in old_metrics if name not in new_metrics]:
+            return f"this run lacks the stored metric {lacking[0]}"
     if difference := describe_first_difference(old_fields, new_fields, "spec"):
         return difference
     policies = {variant.policy for variant in wanted.variants}

@@ -6,7 +6,8 @@ the user, and lies outside the results directory.
 The cache has one such file for each results directory. The first line is an `Origin`, which identifies
 capray's version and the user's inputs. Each further line is a hash of that origin and one valid
 row, so a damaged line cannot make a row look valid. A second file has the digest by which
-`reports/drawn_pages.py` recognizes pages that need not be rendered again.
+`reports/drawn_pages.py` recognizes pages that need not be rendered again. A third exists
+only while a sweep replays its trials for a changed metric, and has the new rows.
 
 The origin has the digests of private files, so only the owner may read the cache. Errors are
 ignored, because a sweep without the cache only has to verify more trials.
@@ -16,7 +17,7 @@ import hashlib
 import json
 import os
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
@@ -25,6 +26,7 @@ import msgspec
 
 FOLDER_VARIABLE = "CAPRAY_TRIAL_CACHE"
 PAGES_SUFFIX = ".pages"
+RERUNS_SUFFIX = ".reruns"
 UNUSABLE = (OSError, RuntimeError, ValueError, msgspec.DecodeError)  # A user may even lack a home.
 
 
@@ -87,6 +89,26 @@ def read_pages_digest(directory: Path) -> bytes:
 def write_pages_digest(directory: Path, digest: bytes) -> None:
     """Cache the digest of a results directory's pages and of everything that they depend on."""
     _write_lines(directory, "wb", [digest], PAGES_SUFFIX)
+
+
+def read_rerun_rows(directory: Path) -> Iterator[tuple[bytes, dict[str, Any]]]:
+    """Yield each pair that `add_rerun_row` has cached, and skip a line that a kill has cut off."""
+    with suppress(*UNUSABLE), _find_file(directory).with_suffix(RERUNS_SUFFIX).open("rb") as file:
+        for line in file:
+            stored_hash, _, row = line.partition(b" ")
+            with suppress(ValueError):
+                yield stored_hash, json.loads(row)
+
+
+def add_rerun_row(directory: Path, stored_hash: bytes, row: Mapping[str, Any]) -> None:
+    """Cache the new `row` of a trial at once, with the hash of the stored row that it will replace."""
+    _write_lines(directory, "ab", [stored_hash + b" " + json.dumps(row).encode()], RERUNS_SUFFIX)
+
+
+def delete_rerun_rows(directory: Path) -> None:
+    """Delete the rows that `add_rerun_row` has cached."""
+    with suppress(*UNUSABLE):
+        _find_file(directory).with_suffix(RERUNS_SUFFIX).unlink()
 
 
 def _write_lines(directory: Path, mode: str, lines: list[bytes], suffix: str = "") -> None:

@@ -1,4 +1,4 @@
-"""After the correction of a metric, real trials are measured again and not run again."""
+"""For a corrected or a further metric, real trials are measured again and not run again."""
 
 import json
 
@@ -27,4 +27,17 @@ def test_a_corrected_value_comes_from_the_stored_record(tmp_path, monkeypatch):
     assert [row["lost_writes_provable"] for row in results.rows()] == [0]
     assert json.loads((results.path / "superseded.jsonl").read_text())["lost_writes_provable"] == 5
     assert results.manifest()["ran_on"] == old["ran_on"]
+    assert servers.trials == 1
+
+
+def count_successes(record):
+    return {"successes": record.frame()["available"].sum()}
+
+
+@pytest.mark.extended
+def test_a_further_metric_comes_from_the_stored_record(tmp_path, monkeypatch):
+    servers = replace_sandbox(tmp_path, monkeypatch)
+    [old] = run_sweep(SWEEP, "out", engine="real").rows()
+    [new] = run_sweep(SWEEP, "out", engine="real", measures=[count_successes]).rows()
+    assert new == old | {"successes": round(old["availability"] * old["operations"])}
     assert servers.trials == 1
