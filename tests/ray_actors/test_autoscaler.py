@@ -76,7 +76,7 @@ def run_on_actors(trials, nodes=3):
     fleets = Fleets()
     try:
         jobs = [(key, scenario, 0) for key in range(trials)]
-        assert len(list(fleets.run(jobs, then=lambda *_: None))) == trials
+        assert len(list(fleets.run(jobs, process_record=lambda *_: None))) == trials
     finally:
         fleets.close()
 

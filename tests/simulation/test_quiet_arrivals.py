@@ -20,11 +20,13 @@ def with_observers(duration: str = "2s", **fields: object) -> Scenario:
     )
 
 
-def run_in_turns(scenario: Scenario, seed: int = 1, plain: bool = False) -> tuple[str, int, bool]:
+def run_in_turns(
+    scenario: Scenario, seed: int = 1, ignores_quiet_marks: bool = False
+) -> tuple[str, int, bool]:
     """Return a trial's digest, its number of turns, and whether it had to restart."""
     hosts = [NodeHost() for _ in range(scenario.hosts)]
     batch = TrialBatch(len(hosts), 1)
-    batch.begin(0, scenario, seed, plain)
+    batch.begin(0, scenario, seed, ignores_quiet_marks)
     first = batch.trials[0]
     finished: list[FinishedTrial] = []
     while not finished:
@@ -39,7 +41,7 @@ def test_observers_need_no_turn_for_the_writes_of_others() -> None:
     digest, turns, has_restarted = run_in_turns(scenario)
     assert digest == simulate(scenario, 1).digest()
     assert not has_restarted
-    assert turns < 0.75 * run_in_turns(scenario, plain=True)[1]
+    assert turns < 0.75 * run_in_turns(scenario, ignores_quiet_marks=True)[1]
 
 
 @pytest.mark.extended
@@ -79,4 +81,4 @@ def test_the_error_of_a_kept_message_is_the_trials_first_error(monkeypatch) -> N
     scenario = with_observers()
     error = run_in_turns(scenario)[0]
     assert "ValueError" in error
-    assert error == run_in_turns(scenario, plain=True)[0]
+    assert error == run_in_turns(scenario, ignores_quiet_marks=True)[0]

@@ -66,7 +66,7 @@ def test_the_caller_keeps_its_collector_settings_between_local_trials():
 def run_in_windows(scenario, open_nodes):
     """Return a trial's record, and how often a node was woken."""
     host = NodeHost()
-    trial = WindowedTrial(scenario, 0, 0, plain=True)
+    trial = WindowedTrial(scenario, 0, 0, ignores_quiet_marks=True)
     nodes = range(scenario.hosts)
     open_nodes(host, [(0, node, scenario, 0) for node in nodes])
     wake_ups = 0

@@ -26,7 +26,13 @@ from capray.common.theme import format_duration
 from capray.common.this_machine import usable_cpus
 from capray.errors import TrialFailure, TrialsFailed, warn_input
 from capray.ray_actors.engines.engine import EngineConfig
-from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site, Then, apply_postprocess
+from capray.ray_actors.jobs.trial_jobs import (
+    Job,
+    JobResult,
+    RecordProcessor,
+    Site,
+    process_record_catching_failure,
+)
 from capray.record.record import RealRun, Record
 from capray.record.stored_records import store_record, store_server_logs
 from capray.scenario.scenario import Scenario
@@ -269,7 +275,9 @@ class RealEngine:
             )
         return text
 
-    def run(self, jobs: list[Job], then: Then | None) -> Iterator[tuple[JobResult, Site]]:
+    def run(
+        self, jobs: list[Job], process_record: RecordProcessor | None
+    ) -> Iterator[tuple[JobResult, Site]]:
         """Run the jobs in batches, and yield each result together with the site `REAL`."""
         for batch, plans in self._plan_batches(jobs):
             for index, outcome in run_side_by_side(plans, self.show_progress):
@@ -284,7 +292,13 @@ class RealEngine:
                     warn_input(f"{real.server}, seed {seed}: {describe_unread_replicas(real)}")
                 if self.directory is not None:
                     store_record(self.directory, outcome.record)
-                yield JobResult(key, apply_postprocess(scenario, outcome.record, then)), REAL
+                yield (
+                    JobResult(
+                        key,
+                        process_record_catching_failure(scenario, outcome.record, process_record),
+                    ),
+                    REAL,
+                )
 
     def _plan_batches(self, jobs: Sequence[Job]) -> Iterator[tuple[list[Job], list[TrialPlan]]]:
         for batch in split_into_batches(jobs, usable_cpus(), self.where.fleets):

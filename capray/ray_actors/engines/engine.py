@@ -31,8 +31,8 @@ from capray.ray_actors.jobs.trial_jobs import (
     Job,
     JobResult,
     JobTuple,
+    RecordProcessor,
     Site,
-    Then,
     as_jobs,
     run_local,
     run_trial_catching_failure,
@@ -215,32 +215,38 @@ class Engine:
             steps.callback(self.pool.close)
         steps.__exit__(*cast("tuple[Any, Any, Any]", exception or (None, None, None)))
 
-    def run(self, jobs: Sequence[JobTuple], then: Then | None = None) -> Iterator[JobResult]:
+    def run(
+        self, jobs: Sequence[JobTuple], process_record: RecordProcessor | None = None
+    ) -> Iterator[JobResult]:
         """Run jobs, and yield the result of each job once, when it finishes.
 
-        If `then` is given, each result holds `then(scenario, record)` instead of the trial's
-        record. The engine `mixed` repeats a random sample of the jobs on node actors, and checks
-        that both runs agree.
+        If `process_record` is given, each result holds `process_record(scenario, record)` instead
+        of the trial's record. The engine `mixed` repeats a random sample of the jobs on node
+        actors, and checks that both runs agree.
         """
         listed = as_jobs(jobs)
         self._require_local_memory(listed)
         if self.where.engine == "mixed":
-            results = self.mixed.run_with_sample(listed, then)
+            results = self.mixed.run_with_sample(listed, process_record)
         else:
-            results = (result for result, _ in self.run_and_report_where_jobs_ran(listed, then))
+            results = (
+                result for result, _ in self.run_and_report_where_jobs_ran(listed, process_record)
+            )
         return require_each_job_once(listed, results)
 
-    def run_on_all_cores(self, jobs: Sequence[JobTuple], then: Then) -> Iterator[JobResult]:
+    def run_on_all_cores(
+        self, jobs: Sequence[JobTuple], process_record: RecordProcessor
+    ) -> Iterator[JobResult]:
         """Run jobs like `run`, except that the engine `local` uses a `ProcessPool`."""
         if self.where.engine != "local":
-            return self.run(jobs, then)
+            return self.run(jobs, process_record)
         from capray.ray_actors.engines.process_pool import (
             ProcessPool,  # A browser has no use for it.
         )
 
         self.pool = self.pool or ProcessPool()
         self._require_local_memory(as_jobs(jobs))
-        calls = [(scenario, seed, then) for _, scenario, seed in jobs]
+        calls = [(scenario, seed, process_record) for _, scenario, seed in jobs]
         outcomes = self.pool.run(run_trial_catching_failure, calls)
         return (JobResult(jobs[number][0], outcome) for number, outcome in outcomes)
 
@@ -273,7 +279,10 @@ class Engine:
             require_memory_for_trial(max(scenarios, key=estimate_memory_bytes))
 
     def run_and_report_where_jobs_ran(
-        self, jobs: Sequence[JobTuple], then: Then | None = None, on_actors: Sequence[Job] = ()
+        self,
+        jobs: Sequence[JobTuple],
+        process_record: RecordProcessor | None = None,
+        on_actors: Sequence[Job] = (),
     ) -> Iterator[tuple[JobResult, Site]]:
         """Run jobs, and yield each result together with the place where the job ran.
 
@@ -282,30 +291,34 @@ class Engine:
         Other engines ignore `on_actors`.
         """
         if self.where.engine == "actors":
-            return self._run_on_actors(as_jobs(jobs), then)
+            return self._run_on_actors(as_jobs(jobs), process_record)
         if self.where.engine == "tasks":
-            return self._run_in_tasks(as_jobs(jobs), then)
+            return self._run_in_tasks(as_jobs(jobs), process_record)
         if self.where.engine == "mixed":
-            return self.mixed.run_sweep(as_jobs(jobs), then, list(on_actors))
-        return ((result, LOCAL) for result in run_local(jobs, then))
+            return self.mixed.run_sweep(as_jobs(jobs), process_record, list(on_actors))
+        return ((result, LOCAL) for result in run_local(jobs, process_record))
 
     def _run_on_actors(
-        self, jobs: list[Job], then: Then | None
+        self, jobs: list[Job], process_record: RecordProcessor | None
     ) -> Iterator[tuple[JobResult, Site]]:
         if jobs:
             self.session.connect()
             sites: dict[int, Site] = {}
             fleets = self._get_fleets()
-            results = fleets.run(jobs, self.where.in_flight, then, sites, self.session.show_status)
+            results = fleets.run(
+                jobs, self.where.in_flight, process_record, sites, self.session.show_status
+            )
             yield from self.session.follow_run(results, sites)
 
-    def _run_in_tasks(self, jobs: list[Job], then: Then | None) -> Iterator[tuple[JobResult, Site]]:
-        left = yield from self.session.run_until_connected(jobs, jobs, then)
+    def _run_in_tasks(
+        self, jobs: list[Job], process_record: RecordProcessor | None
+    ) -> Iterator[tuple[JobResult, Site]]:
+        left = yield from self.session.run_until_connected(jobs, jobs, process_record)
         if left:
             from capray.ray_actors.jobs.tasks import run_tasks
 
             sites: dict[int, Site] = {}
-            results = run_tasks(left, 0, then, sites, self.session.show_status)
+            results = run_tasks(left, 0, process_record, sites, self.session.show_status)
             yield from self.session.follow_run(results, sites)
 
     def _get_fleets(self) -> Fleets:

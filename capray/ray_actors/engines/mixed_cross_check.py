@@ -24,8 +24,8 @@ from capray.ray_actors.jobs.trial_jobs import (
     DEFAULT_IN_FLIGHT,
     Job,
     JobResult,
+    RecordProcessor,
     Site,
-    Then,
     select_first_jobs,
     toggle_actor_copy_key,
 )
@@ -40,7 +40,7 @@ class CrossCheckRun:
         awaited: set[int],
         actors: FleetPool,
         in_flight: int = DEFAULT_IN_FLIGHT,
-        then: Then | None = None,
+        process_record: RecordProcessor | None = None,
         sites: dict[int, Site] | None = None,
         *,
         predictions: PredictionStore | None = None,
@@ -54,7 +54,7 @@ class CrossCheckRun:
         self.jobs = jobs
         self.awaited = awaited
         self.actors = actors
-        self.run_arguments = in_flight, then, sites
+        self.run_arguments = in_flight, process_record, sites
         self.predictions = predictions or PredictionStore()
         self.beside = beside
         self.run: FleetRun | None = None
@@ -103,7 +103,7 @@ def run_in_tasks_and_on_actors(
     on_actors: list[Job],
     fleets: FleetPool,
     in_flight: int,
-    then: Then | None = None,
+    process_record: RecordProcessor | None = None,
     sites: dict[int, Site] | None = None,
     actors_finished: Callable[[], None] = lambda: None,
     predictions: PredictionStore | None = None,
@@ -122,12 +122,12 @@ def run_in_tasks_and_on_actors(
     copies = [job._replace(key=toggle_actor_copy_key(job.key)) for job in on_actors]
     in_both = {job.key for job in in_tasks} & {job.key for job in on_actors}
     awaited = in_both & {job.key for job in select_first_jobs([*in_tasks, *on_actors])}
-    tasks = TaskRun(in_tasks, 0, then, sites, predictions)
+    tasks = TaskRun(in_tasks, 0, process_record, sites, predictions)
     if in_both and workers_are_forked():
         # Forked workers share Python's hash seed, so they would agree on the results of a policy
         # that depends on the order of a set of strings.
         tasks.options = {"runtime_env": {"env_vars": {FORK_VARIABLE: "0"}}}
-    on_repeat = hash_record if isinstance(then, WithRecordHash) else then
+    on_repeat = hash_record if isinstance(process_record, WithRecordHash) else process_record
     actors = CrossCheckRun(
         copies, awaited, fleets, in_flight, on_repeat, sites, predictions=predictions, beside=tasks
     )

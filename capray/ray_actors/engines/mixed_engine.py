@@ -27,8 +27,8 @@ from capray.ray_actors.jobs.trial_jobs import (
     FirstJob,
     Job,
     JobResult,
+    RecordProcessor,
     Site,
-    Then,
     select_first_jobs,
 )
 
@@ -91,10 +91,12 @@ class MixedEngine:
         self.compared_policies |= {job.scenario.policy for job in jobs}
         return sample
 
-    def run_with_sample(self, jobs: list[Job], then: Then | None) -> Iterator[JobResult]:
+    def run_with_sample(
+        self, jobs: list[Job], process_record: RecordProcessor | None
+    ) -> Iterator[JobResult]:
         """Run `jobs`, repeat a random sample on actors, and yield each job's final result."""
         sample = self._sample(jobs)
-        both_runs = self._run_twice(jobs, jobs, then, sample)
+        both_runs = self._run_twice(jobs, jobs, process_record, sample)
         preliminary = {}
         keys = [job.key for job in sample]
         for result, site in merge_results_of_repeated_jobs(both_runs, keys, sample):
@@ -104,7 +106,7 @@ class MixedEngine:
         yield from preliminary.values()  # These have had no second run, because Ray did not start.
 
     def run_sweep(
-        self, jobs: list[Job], then: Then | None, repeated: list[Job]
+        self, jobs: list[Job], process_record: RecordProcessor | None, repeated: list[Job]
     ) -> Iterator[tuple[JobResult, Site]]:
         """Run `jobs`, and yield each result together with the place where the job ran.
 
@@ -113,11 +115,15 @@ class MixedEngine:
         """
         # The first figure needs only the first seed, and tasks run the other seeds.
         early = jobs if self.on_actors == "sample" else select_first_jobs(jobs)
-        both_runs = self._run_twice(jobs, early, then, repeated)
+        both_runs = self._run_twice(jobs, early, process_record, repeated)
         return merge_results_of_repeated_jobs(both_runs, (job.key for job in repeated), repeated)
 
     def _run_twice(
-        self, jobs: list[Job], early: list[Job], then: Then | None, repeated: list[Job]
+        self,
+        jobs: list[Job],
+        early: list[Job],
+        process_record: RecordProcessor | None,
+        repeated: list[Job],
     ) -> Iterator[tuple[JobResult, Site]]:
         """Run all `jobs` without actors and the jobs `repeated` on actors, and yield every result.
 
@@ -127,18 +133,18 @@ class MixedEngine:
         # The actors wait only for the first seed, so other predictions could come too late.
         first_keys = {job.key for job in select_first_jobs(jobs)}
         predictions = PredictionStore(job.key for job in repeated if job.key in first_keys)
-        then = add_record_hashes(then, repeated)
-        left = yield from self.session.run_until_connected(jobs, early, then, predictions)
+        process_record = add_record_hashes(process_record, repeated)
+        left = yield from self.session.run_until_connected(jobs, early, process_record, predictions)
         if (left or repeated) and self.session.try_to_connect():
             sites: dict[int, Site] = {}
-            results = self._run_on_ray(left, repeated, then, sites, predictions)
+            results = self._run_on_ray(left, repeated, process_record, sites, predictions)
             yield from self.session.follow_run(results, sites)
 
     def _run_on_ray(
         self,
         jobs: list[Job],
         repeated: list[Job],
-        then: Then | None,
+        process_record: RecordProcessor | None,
         sites: dict[int, Site],
         predictions: PredictionStore,
     ) -> Generator[JobResult]:
@@ -153,7 +159,7 @@ class MixedEngine:
                 repeated,
                 fleets,
                 self.in_flight,
-                then,
+                process_record,
                 sites,
                 actors_finished=fleets.close,
                 predictions=predictions,

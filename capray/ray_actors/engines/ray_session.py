@@ -11,7 +11,14 @@ from weakref import WeakSet
 from capray.errors import InputError, TrialsFailed, print_note, warn_input
 from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS, resolve_address
 from capray.ray_actors.jobs.cross_check import PredictionStore
-from capray.ray_actors.jobs.trial_jobs import LOCAL, Job, JobResult, Site, Then, run_local
+from capray.ray_actors.jobs.trial_jobs import (
+    LOCAL,
+    Job,
+    JobResult,
+    RecordProcessor,
+    Site,
+    run_local,
+)
 
 
 def _is_connected_to_ray() -> bool:
@@ -137,7 +144,7 @@ class RaySession:
         self,
         jobs: list[Job],
         early: list[Job],
-        then: Then | None,
+        process_record: RecordProcessor | None,
         predictions: PredictionStore | None = None,
     ) -> Generator[tuple[JobResult, Site], None, list[Job]]:
         """Run trials locally while Ray starts, yield their results, and return the remaining jobs.
@@ -150,13 +157,15 @@ class RaySession:
         if early and is_local and not self.timed_out and not _is_connected_to_ray():
             from capray.ray_actors.jobs.early_trials import run_while_ray_starts
 
-            for result in run_while_ray_starts(early, then, self.try_to_connect, predictions):
+            for result in run_while_ray_starts(
+                early, process_record, self.try_to_connect, predictions
+            ):
                 done.add(result.key)
                 yield result, LOCAL
         left = [job for job in jobs if job.key not in done]
         if left and self.try_to_connect():
             return left
-        yield from ((result, LOCAL) for result in run_local(left, then))
+        yield from ((result, LOCAL) for result in run_local(left, process_record))
         return []
 
 

@@ -27,7 +27,7 @@ from capray.ray_actors.cluster.worker_code import (
     with_current_workers,
 )
 from capray.ray_actors.fleet.reservation import Reservation
-from capray.ray_actors.jobs.trial_jobs import Job, JobTuple, Then, estimate_trial_cost
+from capray.ray_actors.jobs.trial_jobs import Job, JobTuple, RecordProcessor, estimate_trial_cost
 from capray.ray_actors.network_actor import NetworkActor
 from capray.simulation.arrival_recorder import Prediction
 
@@ -190,11 +190,14 @@ class FleetHandle:
         if prediction:
             self.predictions[named.key] = prediction
 
-    def submit_waiting_jobs(self, in_flight: int, then: Then | None = None) -> None:
+    def submit_waiting_jobs(
+        self, in_flight: int, process_record: RecordProcessor | None = None
+    ) -> None:
         """Send the newly assigned jobs to the network actor, and request more results.
 
         While jobs are unfinished, more than one Ray call is kept pending, so that the actor never
-        waits for the Ray driver. The actor applies `then` to the record of each finished trial.
+        waits for the Ray driver. The actor applies `process_record` to the record of each finished
+        trial.
         """
         if self.unfinished:
             self.last_busy = time.monotonic()
@@ -210,7 +213,7 @@ class FleetHandle:
             predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
             self.calls.append(
                 self.network.run_jobs_until_one_finishes.remote(
-                    self.unsent, in_flight, predictions, then
+                    self.unsent, in_flight, predictions, process_record
                 )
             )
             self.unsent = []

@@ -38,8 +38,8 @@ from capray.ray_actors.jobs.trial_jobs import (
     Job,
     JobResult,
     JobTuple,
+    RecordProcessor,
     Site,
-    Then,
 )
 
 # With fewer trials than this, starting another fleet costs more than it saves.
@@ -95,7 +95,7 @@ class Fleets:
         self,
         jobs: Iterable[JobTuple],
         in_flight: int = DEFAULT_IN_FLIGHT,
-        then: Then | None = None,
+        process_record: RecordProcessor | None = None,
         sites: dict[int, Site] | None = None,
         show_status: Callable[[str], None] | None = None,
     ) -> Generator[JobResult]:
@@ -104,7 +104,7 @@ class Fleets:
         See `FleetRun` for the arguments. Raises InputError if no fleet fits into memory, if a
         machine has other code, or if the actors keep dying.
         """
-        with closing(FleetRun(self, jobs, in_flight, then, sites)) as run:
+        with closing(FleetRun(self, jobs, in_flight, process_record, sites)) as run:
             yield from drive_runs_and_yield_finished_jobs(run, show_status=show_status)
 
     def close(self) -> None:

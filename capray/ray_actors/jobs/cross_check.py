@@ -18,10 +18,10 @@ from capray.ray_actors.jobs.trial_jobs import (
     Job,
     JobResult,
     Outcome,
+    RecordProcessor,
     RunsWholeTrials,
     Site,
-    Then,
-    apply_postprocess,
+    process_record_catching_failure,
     run_trial_catching_failure,
     toggle_actor_copy_key,
 )
@@ -93,33 +93,41 @@ def hash_record(scenario: Scenario, record: Record) -> HashedOutcome:
 
 
 class WithRecordHash:
-    """A function like `then`, which also returns the record's hash for trials of certain seeds."""
+    """A `process_record` that also returns the record's hash for trials of certain seeds."""
 
-    def __init__(self, then: Then, seeds: frozenset[int]) -> None:
-        self.then = then
+    def __init__(self, process_record: RecordProcessor, seeds: frozenset[int]) -> None:
+        self.process_record = process_record
         self.seeds = seeds
 
     def __call__(self, scenario: Scenario, record: Record) -> Outcome:
         if record.seed not in self.seeds:
-            return self.then(scenario, record)
+            return self.process_record(scenario, record)
         hashed = hash_record(scenario, record)  # A user's metric might change the record.
-        return HashedOutcome(hashed.record_hash, apply_postprocess(scenario, record, self.then))
+        return HashedOutcome(
+            hashed.record_hash,
+            process_record_catching_failure(scenario, record, self.process_record),
+        )
 
     def __reduce__(self) -> tuple[Any, ...]:
         from capray.ray_actors.cluster.pickle_by_value import wrap_user_function_for_pickling
 
-        return WithRecordHash, (wrap_user_function_for_pickling(self.then), self.seeds)
+        return WithRecordHash, (wrap_user_function_for_pickling(self.process_record), self.seeds)
 
 
-def add_record_hashes(then: Then | None, repeated: list[Job]) -> Then | None:
-    """Wrap the function `then`, so that it also returns a hash of the trial's record.
+def add_record_hashes(
+    process_record: RecordProcessor | None, repeated: list[Job]
+) -> RecordProcessor | None:
+    """Wrap the function `process_record`, so that it also returns a hash of the trial's record.
 
     Only trials with the seed of a job in `repeated` get a hash, which is later compared with that
-    of their run on actors. `then` is returned unchanged if it is None or runs its trials itself.
+    of their run on actors. `process_record` is returned unchanged if it is None or runs its trials
+    itself.
     """
-    if then is None or isinstance(then, RunsWholeTrials):  # The latter gets no record.
-        return then
-    return WithRecordHash(then, frozenset(job.seed for job in repeated))
+    if process_record is None or isinstance(
+        process_record, RunsWholeTrials
+    ):  # The latter gets no record.
+        return process_record
+    return WithRecordHash(process_record, frozenset(job.seed for job in repeated))
 
 
 def _without_hash(result: JobResult) -> JobResult:

@@ -1,8 +1,9 @@
 """Jobs and their outcomes, and the `local` engine. All engines share these definitions.
 
 A job is a key, a scenario and a seed. Its outcome is the trial's record, or the result of applying
-the caller's function `then` to the record. An exception in a policy or in `then` becomes a
-`TrialFailure`, so that one trial cannot stop the others. The module must not import Ray.
+the caller's function `process_record` to the record. An exception in a policy or in
+`process_record` becomes a `TrialFailure`, so that one trial cannot stop the others. The module must
+not import Ray.
 """
 
 import gc
@@ -22,9 +23,9 @@ DEFAULT_IN_FLIGHT = 512
 PROGRESS_STEPS = 100  # How often a trial reports its progress, if the caller asks for that.
 
 
-Outcome = Any  # A record, the result of `then`, or a TrialFailure.
+Outcome = Any  # A record, the result of `process_record`, or a TrialFailure.
 JobTuple = tuple[int, Scenario, int]  # Callers may pass a plain tuple instead of a `Job`.
-Then = Callable[[Scenario, Record], Any]
+RecordProcessor = Callable[[Scenario, Record], Any]
 ProgressCallback = Callable[[int, int], None]  # Receives a trial's virtual time and its end time.
 
 
@@ -50,7 +51,7 @@ class FirstJob(Job):
 
 @runtime_checkable
 class RunsWholeTrials(Protocol):
-    """A function `then` that runs its trials itself, so that it can inspect them on the way."""
+    """A `process_record` that runs its trials itself, so that it can inspect them on the way."""
 
     def whole(self, scenario: Scenario, seed: int) -> Outcome:
         """Run one trial, and return its outcome."""
@@ -122,25 +123,25 @@ def reduce_gc_frequency() -> None:
 def run_trial_catching_failure(
     scenario: Scenario,
     seed: int,
-    then: Then | None = None,
+    process_record: RecordProcessor | None = None,
     tell: ProgressCallback | None = None,
     recorder: ArrivalRecorder | None = None,
 ) -> Outcome:
     """Run one trial in this process, and return its outcome, or a TrialFailure if it raises.
 
     `scenario` must be resolved. `tell` is called regularly with the trial's progress.
-    Alternatively, `recorder` records the messages that reach each node. Both are ignored if `then`
-    runs the trial itself (`RunsWholeTrials`).
+    Alternatively, `recorder` records the messages that reach each node. Both are ignored if
+    `process_record` runs the trial itself (`RunsWholeTrials`).
     """
     try:
-        if isinstance(then, RunsWholeTrials):
-            return then.whole(scenario, seed)
+        if isinstance(process_record, RunsWholeTrials):
+            return process_record.whole(scenario, seed)
         # A trial is one large reference cycle. The low threshold frees it as soon as the pause
         # ends, so that the metrics can reuse its memory.
         with gc_threshold(5_000):
             with garbage_collection_paused_for(scenario):
                 record = _simulate(scenario, seed, tell, recorder)
-            return apply_postprocess(scenario, record, then)
+            return process_record_catching_failure(scenario, record, process_record)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return trial_failure(error_text(error))
 
@@ -159,27 +160,31 @@ def _simulate(
     return trial.build_record()
 
 
-def apply_postprocess(scenario: Scenario, record: Record, then: Then | None) -> Outcome:
-    """Return `then(scenario, record)`, or a TrialFailure if that call raises an exception.
+def process_record_catching_failure(
+    scenario: Scenario, record: Record, process_record: RecordProcessor | None
+) -> Outcome:
+    """Return `process_record(scenario, record)`, or a TrialFailure if that call raises an error.
 
-    If `then` is None, the record itself is returned.
+    If `process_record` is None, the record itself is returned.
     """
     try:
         with garbage_collection_paused_for(scenario):
-            return record if then is None else then(scenario, record)
+            return record if process_record is None else process_record(scenario, record)
     except Exception as error:  # noqa: BLE001 (One failed measurement must not stop the rest.)
         return trial_failure(error_text(error))
 
 
 def run_local(
-    jobs: Iterable[JobTuple], then: Then | None = None, tell: ProgressCallback | None = None
+    jobs: Iterable[JobTuple],
+    process_record: RecordProcessor | None = None,
+    tell: ProgressCallback | None = None,
 ) -> Iterator[JobResult]:
     """Run `jobs` one after another in this process, and yield the result of each job.
 
     This is the `local` engine.
     """
     for key, scenario, seed in jobs:
-        yield JobResult(key, run_trial_catching_failure(scenario, seed, then, tell))
+        yield JobResult(key, run_trial_catching_failure(scenario, seed, process_record, tell))
 
 
 def estimate_trial_cost(scenario: Scenario) -> float:

@@ -19,8 +19,8 @@ from capray.ray_actors.jobs.trial_jobs import (
     Job,
     JobResult,
     Outcome,
+    RecordProcessor,
     Site,
-    Then,
     estimate_trial_cost,
     run_local,
 )
@@ -68,9 +68,9 @@ def choose_cheapest_jobs(jobs: Iterable[tuple[Configuration, Job]]) -> dict[Conf
 class DriverCheck:
     """The comparison of one sweep's trials with runs on the driver."""
 
-    def __init__(self, sweep: Sweep, build_row: Then) -> None:
-        """Create the check. The workers compute a trial's row with the function `build_row`."""
-        self.build_row = build_row
+    def __init__(self, sweep: Sweep, process_record: RecordProcessor) -> None:
+        """Create the check. The workers compute a trial's row with `process_record`."""
+        self.process_record = process_record
         self.has_user_metrics = has_custom_metrics(asdict(sweep))
         self.confirmed: set[Configuration] = set()
 
@@ -139,7 +139,7 @@ class DriverCheck:
         """
         if isinstance(there, TrialFailure) and not (there.refuses or "Traceback" in there):
             return ""  # The trial may have killed its process, and would then kill the driver.
-        [(_, here, _)] = run_local([job], lambda *trial: (trial[1], self.build_row(*trial)))
+        [(_, here, _)] = run_local([job], lambda *trial: (trial[1], self.process_record(*trial)))
         if isinstance(here, TrialFailure):
             is_same = isinstance(there, TrialFailure)
             return "" if is_same else f"fails {ON_DRIVER} ({here.reason}), but not {ON_CLUSTER}"

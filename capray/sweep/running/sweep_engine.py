@@ -78,8 +78,8 @@ class SimulatedSweepEngine(SweepEngine):
 
     @contextmanager
     def start(self, jobs: list[Job]) -> Iterator[None]:
-        self.build_row = make_row_builder(self.sweep)
-        self.driver_check = DriverCheck(self.sweep, self.build_row)
+        self.process_record = make_row_builder(self.sweep)
+        self.driver_check = DriverCheck(self.sweep, self.process_record)
         title = ray_dashboard_actor_name(self.sweep)
         with Engine(self.config, title, self.observer.show_status) as self.engine:
             self.session = self.engine.session
@@ -103,7 +103,7 @@ class SimulatedSweepEngine(SweepEngine):
     ) -> Iterator[tuple[JobResult, Site]]:
         if repeated:
             self.observer.show_note(self.engine.mixed.describe_repeated_jobs())
-        results = self.engine.run_and_report_where_jobs_ran(jobs, self.build_row, repeated)
+        results = self.engine.run_and_report_where_jobs_ran(jobs, self.process_record, repeated)
         return self.driver_check.confirm(stage.places, jobs, results, self.engine)
 
 

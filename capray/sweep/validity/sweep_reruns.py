@@ -30,7 +30,7 @@ class SweepRerunner(TrialRerunner):
     def __init__(self, sweep: Sweep, engine: Engine, observer: ProgressObserver) -> None:
         super().__init__(partial(rerun_row, sweep))
         self.sweep = sweep
-        self.build_row = make_row_builder(sweep)
+        self.process_record = make_row_builder(sweep)
         self.engine = engine
         self.observer = observer
         stored = points(sweep, every_spelling=True)
@@ -54,8 +54,8 @@ class SweepRerunner(TrialRerunner):
         """Yield a new row for each of `rows`, as the engine finishes their trials."""
         jobs = [Job(number, self.scenario_of(row), row["seed"]) for number, row in enumerate(rows)]
         places = [[self._point_of(row)] for row in rows]
-        results = self.engine.run_and_report_where_jobs_ran(jobs, self.build_row)
-        results = DriverCheck(self.sweep, self.build_row).confirm(
+        results = self.engine.run_and_report_where_jobs_ran(jobs, self.process_record)
+        results = DriverCheck(self.sweep, self.process_record).confirm(
             places, jobs, results, self.engine
         )
         ledger = JobLedger(jobs)

@@ -275,9 +275,9 @@ def test_digest_repeats_for_the_same_seed_and_differs_between_seeds() -> None:
     assert both(scenario, 1) == both(scenario, 1) != both(scenario, 2)
 
 
-def by_hand(scenario: Scenario, seed: int, plain: bool) -> tuple[int, str]:
+def by_hand(scenario: Scenario, seed: int, ignores_quiet_marks: bool) -> tuple[int, str]:
     """How many windows a trial takes, and its record's digest; none where it must begin again."""
-    host, trial = NodeHost(), WindowedTrial(scenario, seed, 0, plain)
+    host, trial = NodeHost(), WindowedTrial(scenario, seed, 0, ignores_quiet_marks)
     host.open([(0, node, scenario, seed) for node in range(scenario.nodes)])
     while orders := trial.node_orders_for_next_window():
         trial.apply_node_reports(
@@ -298,14 +298,14 @@ def test_windows_keep_the_record_on_links_without_a_minimum_latency(link: str) -
         Fault(kind="crash-process", nodes=(1,), at_us=2 * S, for_us=S),
     )
     scenario = short("abd", link=link, faults=faults)
-    assert by_hand(scenario, 1, plain=False)[1] == simulate(scenario, 1).digest()
+    assert by_hand(scenario, 1, ignores_quiet_marks=False)[1] == simulate(scenario, 1).digest()
 
 
 def test_single_node_trial_needs_a_new_window_only_at_fault_boundaries() -> None:
     scenario = short("abd", 1, faults=(Fault(kind="pause", nodes=(0,), at_us=S, for_us=S),))
     # The windows end with the pause's start and end, the two steps of the check whether the
     # cluster has settled, and the trial's end.
-    assert by_hand(scenario, 1, plain=False) == (5, simulate(scenario, 1).digest())
+    assert by_hand(scenario, 1, ignores_quiet_marks=False) == (5, simulate(scenario, 1).digest())
 
 
 def test_lookahead_does_not_overshoot_a_fault_triggered_by_a_role_change() -> None:
@@ -315,7 +315,7 @@ def test_lookahead_does_not_overshoot_a_fault_triggered_by_a_role_change() -> No
         link="ymmr",
         faults=(Fault(shape="isolate-leader", at_us=0, for_us=2 * S, on_role="leader"),),
     )
-    assert all(by_hand(scenario, seed, plain=False)[1] for seed in range(4))
+    assert all(by_hand(scenario, seed, ignores_quiet_marks=False)[1] for seed in range(4))
 
 
 PROGRAM = """

@@ -281,7 +281,7 @@ def test_tasks_do_not_queue_behind_a_request_to_a_dead_machine(cluster, tmp_path
 def test_a_death_does_not_restart_the_tasks_on_other_machines(cluster, monkeypatch):
     started = Counter()
 
-    def take_long(scenario, seed, then, recorder):
+    def take_long(scenario, seed, process_record, recorder):
         started[seed] += 1
         cluster.now += 100
 

@@ -56,10 +56,10 @@ class Cluster:
     def __init__(self, monkeypatch):
         self.monkeypatch = monkeypatch
 
-    def run_and_report_where_jobs_ran(self, jobs, then=None):
+    def run_and_report_where_jobs_ran(self, jobs, process_record=None):
         with self.monkeypatch.context() as patch:
             patch.setenv("ON_WORKER", "1")
-            results = list(run_local(reversed(jobs), then))
+            results = list(run_local(reversed(jobs), process_record))
         yield from ((result, Site("tasks")) for result in results)
 
 
