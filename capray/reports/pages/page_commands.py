@@ -7,12 +7,13 @@ which the reader lacks, it omits private values, and its `--fresh` would delete 
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 
+from capray.common.import_guard import SOURCES
 from capray.common.plain_data import Row
 from capray.common.private_paths import publishable_command
 from capray.record.stored_records import is_real
 from capray.summaries.curves.correction_notes import describe_pending_corrections
 from capray.sweep.running.trial_replay import replay_command
-from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.storage.manifest import Manifest
 
 # The page's script fills in the seed and the digest, so that the trials of a point share one text.
 SEED = "--seed {seed} "

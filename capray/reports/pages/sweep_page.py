@@ -18,6 +18,7 @@ from pathlib import Path
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.explaining.trial.faults import FaultDetails
+from capray.measures.measure import CONDITION_COLUMNS
 from capray.plotting.headline_figure.by_duration import draw_bound_panels
 from capray.record.record import Record
 from capray.reports.pages.figure_html import figure_as_html
@@ -49,7 +50,6 @@ from capray.reports.pages.sections import (
     summarize_engines,
 )
 from capray.reports.pages.stored_answer import StoredAnswer, load_stored_answer
-from capray.summaries.captions.conditions import CONDITION_COLUMNS
 from capray.summaries.captions.display_names import add_display_names, display_names_of, variants_of
 from capray.summaries.curves.panels import Curves, build_curves
 from capray.summaries.headline.summary_by_database import (

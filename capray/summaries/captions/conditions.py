@@ -15,7 +15,6 @@ from capray.common.theme import (
     join_names,
     name_or_count_configurations,
 )
-from capray.measures.measure import CONDITION_COLUMNS as CONDITION_COLUMNS  # noqa: PLC0414
 from capray.measures.measure import definition_of, phase_of
 from capray.measures.readings import is_of_some_keys, read, times_an_event
 from capray.policies.profiles import registered_profile

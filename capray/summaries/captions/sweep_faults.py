@@ -10,9 +10,10 @@ from capray.common.theme import format_duration
 from capray.explaining.trial.faults import fault_wording
 from capray.record.record import FaultWindow
 from capray.scenario.partition_shapes import needs_zones
+from capray.scenario.workload import LEADER_ZONE
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.specification.partition_side_sizes import certain_side_sizes
-from capray.sweep.specification.workload_and_faults import LEADER_ZONE, planned_fault_windows
+from capray.sweep.specification.workload_and_faults import planned_fault_windows
 from capray.sweep.storage.manifest import Manifest
 
 Place = tuple[str, int, str]  # label, cluster size, partition duration

@@ -5,8 +5,9 @@ The functions compare only the manifests of the results, and never import the co
 
 from collections.abc import Sequence
 
+from capray.common.import_guard import SOURCES
 from capray.common.theme import join_names
-from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS
 from capray.user_files.user_sources import MAIN_FILE
 

@@ -17,6 +17,7 @@ from typing import Any
 import msgspec
 import tomli_w
 
+from capray.common.import_guard import SOURCES
 from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value
 from capray.record.record import Record
@@ -34,7 +35,7 @@ from capray.sweep.grid import (
     sweep_from_manifest,
 )
 from capray.sweep.specification.point_key import place_of_row
-from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.defaults import REVISION_FIELD, stored_scenario
 
 # Between double quotes, such text means the same in POSIX shells and in PowerShell.

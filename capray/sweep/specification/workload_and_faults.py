@@ -14,7 +14,6 @@ from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import convert_units
 from capray.scenario.workload import LEADER, Workload
-from capray.scenario.workload import LEADER_ZONE as LEADER_ZONE  # noqa: PLC0414
 from capray.sweep.grid import Point, Sweep, build_scenario_dict
 
 

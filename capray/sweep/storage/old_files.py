@@ -11,6 +11,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from capray.common.atomic_write import find_link, replace_file, temporary_folder
+from capray.common.import_guard import SOURCES
 from capray.common.written_files import (
     DERIVED_FILES,
     LEDGER,
@@ -23,7 +24,7 @@ from capray.common.written_files import (
     read_ledger,
     rename_and_say,
 )
-from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.user_files.changed_files import has_digest
 
 SUPERSEDED_FILE = "superseded.jsonl"

@@ -10,10 +10,11 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from capray.common.import_guard import SOURCES
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.record.stored_records import is_real
-from capray.sweep.storage.manifest import SOURCES, Manifest
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.validity.private_cache import Origin, add_rerun_row, read_rerun_rows
 from capray.user_files.changed_files import find_changed_files
 from capray.user_files.module_files import list_file_names

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.common.atomic_write import replace_file, temporary_folder
+from capray.common.import_guard import SOURCES
 from capray.common.text_files import read_text
 from capray.errors import InputError, InputWarning
 from capray.record.stored_records import is_real
@@ -21,7 +22,7 @@ from capray.sweep.grid import sweep_from_stored_spec
 from capray.sweep.running.trial_locations import RAN_ON_FILE
 from capray.sweep.specification.comparable_spec import without_name_hash
 from capray.sweep.storage.digest_check import describe_digest_mismatch
-from capray.sweep.storage.manifest import SOURCES, Manifest, source_digests
+from capray.sweep.storage.manifest import Manifest, source_digests
 from capray.sweep.storage.trials_file import open_trials, stored_file
 from capray.sweep.validity.identity import Action, TrialIdentity, UnknownInputs, decide
 from capray.sweep.validity.matching import describe_changed_trials

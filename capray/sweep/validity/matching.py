@@ -17,6 +17,7 @@ from typing import Any, cast
 
 import msgspec
 
+from capray.common.import_guard import SOURCES
 from capray.errors import InputError
 from capray.record.stored_records import is_real
 from capray.scenario.former_defaults import relative_to_first_defaults
@@ -40,7 +41,7 @@ from capray.sweep.specification.comparable_spec import (
     without_display_fields,
 )
 from capray.sweep.specification.point_key import identify_duration
-from capray.sweep.storage.manifest import SOURCES, Manifest, read_manifest
+from capray.sweep.storage.manifest import Manifest, read_manifest
 from capray.sweep.storage.migration.defaults import has_former_defaults, spec_as_written
 from capray.sweep.storage.migration.resuming import with_length_like
 from capray.sweep.storage.trials_file import stored_file

@@ -5,9 +5,10 @@ import random
 import pytest
 
 from capray import Grid, Sweep, Variant
+from capray.measures.measure import CONDITION_COLUMNS
 from capray.measures.readings import read
 from capray.scenario.partition_shapes import resolve
-from capray.summaries.captions.conditions import CONDITION_COLUMNS, describe_conditions
+from capray.summaries.captions.conditions import describe_conditions
 from capray.summaries.points.partition_sides import split_of
 from capray.summaries.points.plot_series import ZONES, read_point
 from capray.sweep.comparison.paired_trials import compare_paired_trials

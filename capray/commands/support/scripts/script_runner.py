@@ -36,7 +36,8 @@ from capray.commands.terminal.uncaught_errors import shorten_uncaught_errors
 from capray.common.theme import join_names
 from capray.errors import InputError, unknown_name, warn_input
 from capray.ray_actors.engines.engine import ENGINES, REAL
-from capray.sweep.grid import Omitted, Sweep, apply_seed_stopping_options
+from capray.scenario.workload import Omitted
+from capray.sweep.grid import Sweep, apply_seed_stopping_options
 from capray.sweep.results import Results
 from capray.sweep.specification.plain_script import builder_of
 from capray.sweep.specification.study_registry import (
