@@ -7,7 +7,7 @@ from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of, phase_of
-from capray.measures.readings import read, timed_metric_of
+from capray.measures.readings import timed_metric_of
 from capray.record.stored_records import is_real
 from capray.summaries.comparison.change_size import is_decided
 from capray.summaries.comparison.comparison_table import (
@@ -21,7 +21,6 @@ from capray.summaries.curves.axes import (
     own_line_label,
     point_of,
 )
-from capray.summaries.curves.caption import LINEARIZABLE_TRIALS
 from capray.summaries.curves.correction_notes import note_corrections
 from capray.summaries.curves.headings import title_for
 from capray.summaries.curves.panels import (
@@ -42,7 +41,7 @@ from capray.sweep.storage.manifest import NO_MANIFEST
 from capray.sweep.user_measures import is_user_measure_column
 
 AXIS_LETTERS = 22  # The room for the labels below a narrow panel.
-LINEARIZABLE = Metric(LINEARIZABLE_TRIALS, "Linearizable trials", "% of trials", "share")
+LINEARIZABLE = Metric("linearizable", "Linearizable trials", "% of trials", "share")
 
 
 def build_comparison_curves(
@@ -76,8 +75,6 @@ def build_comparison_curves(
 
     def draw(excluded: Sequence[str] = (), x: str = "") -> Curves:
         rows = combine_results(results, pairs)
-        for row in rows:
-            row[LINEARIZABLE.column] = read(row, "linearizable").exact
         named = dict.fromkeys(map(timed_metric_of, measures))
         metrics = with_all_clients([_metric_for(column, examples) for column in named], rows)
         return build_curves(
@@ -147,7 +144,7 @@ def _metric_for(column: str, rows: Sequence[Row]) -> Metric:
     If availability or stale reads cover the whole trial, the title ends in ", whole trial". This
     distinguishes them from the same metrics during the partition.
     """
-    if column == "linearizable":
+    if column == LINEARIZABLE.column:
         return LINEARIZABLE
     metric = metric_for(column, rows)
     definition = definition_of(column)

@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest
 
 CONVERGENCE = "convergence_us"
-LINEARIZABLE_TRIALS = "linearizable_trials"  # A comparison plots the verdict as this number.
 # A plot marks a bound with an arrow that points to where the true value can be.
 BOUND_ARROWS = {Kind.AT_LEAST: "\N{UPWARDS ARROW}", Kind.AT_MOST: "\N{DOWNWARDS ARROW}"}
 MOST_SETTINGS = 6  # A result's further settings are only counted.
@@ -194,14 +193,13 @@ def _describe_unplotted_anomalies(
     drawn_ids = set(map(id, drawn))
     # A verdict is true if there was no anomaly, unlike the other metrics of an anomaly.
     kinds = {column: anomaly_kind_of(column) for column in columns if column != "linearizable"}
-    has_verdicts = "linearizable" in columns or LINEARIZABLE_TRIALS in columns
 
     def is_plotted(row: Row, anomaly: Anomaly) -> bool:
         signs = {anomaly}
         if anomaly.is_of_reads or anomaly is Anomaly.DISCARDED_WRITES:
             signs |= {Anomaly.LOST_WRITES, Anomaly.STALE_READS}
         evidence = (measure_value(row, column) for column, kind in kinds.items() if kind in signs)
-        is_counted = anomaly.is_of_reads and has_verdicts
+        is_counted = anomaly.is_of_reads and "linearizable" in columns
         return id(row) in drawn_ids and (
             any(evidence) or (is_counted and measure_value(row, "linearizable") == 0)
         )
