@@ -43,25 +43,42 @@ class PointChanges(NamedTuple):
     by_user: list[SpecDifference]
 
 
+class _PointValues:
+    """Looks up the values of a sweep's first trial at a point of another sweep."""
+
+    def __init__(self, sweep: Sweep) -> None:
+        self.sweep = sweep
+        self.points = {trial_key(point, 0): point for point in points(sweep)}
+
+    def __contains__(self, point: Point) -> bool:
+        return trial_key(point, 0) in self.points
+
+    def __getitem__(self, point: Point) -> dict[str, Any]:
+        own = self.points[trial_key(point, 0)]
+        seed = self.sweep.first_seed + own.variant.seed_offset
+        with warnings.catch_warnings(action="ignore", category=InputWarning):
+            return {"first_seed": seed, **_list_values(build_trial_scenario(self.sweep, own, seed))}
+
+
 class ChangedDefaults:
     """Compares the points of the sweep `wanted` with those that the manifest `stored` describes."""
 
     def __init__(self, stored: Manifest, wanted: Sweep) -> None:
         self.manifest = stored
-        self.sweeps = sweep_from_manifest(stored), wanted, with_defaults_of(stored, wanted)
-        self.points = [{trial_key(it, 0): it for it in points(sweep)} for sweep in self.sweeps]
+        self.stored = _PointValues(sweep_from_manifest(stored))
+        self.wanted = _PointValues(wanted)
+        self.former = _PointValues(with_defaults_of(stored, wanted))  # What `wanted` meant then.
 
     def compare(self, point: Point) -> PointChanges | None:
         """Return the changes of a stored point, or None if the requested sweep lacks that point."""
-        if trial_key(point, 0) not in self.points[1]:
+        if point not in self.wanted:
             return None
-        stored, wanted = (self._values_of(side, point) for side in (0, 1))
-        former = wanted
+        former = wanted = self.wanted[point]
         with suppress(InputError):  # A new setting may contradict an old default.
-            former = self._values_of(2, point)
+            former = self.former[point]
         new_defaults = [it.path for it in nested_differences(former, wanted, "")]
         changes = PointChanges([], [])
-        for change in nested_differences(stored, wanted, ""):
+        for change in nested_differences(self.stored[point], wanted, ""):
             is_default = any(_overlap(change.path, path) for path in new_defaults)
             is_default = is_default or is_script_correction(self.manifest, change)
             (changes.by_defaults if is_default else changes.by_user).append(change)
@@ -80,7 +97,7 @@ class ChangedDefaults:
         """Say how to give the requested sweep the stored values again, or return "" if it has them."""
         options, fields = [], []
         for point, changes in self._list_changed_points():
-            settings = self._values_of(0, point)["settings"]
+            settings = self.stored[point]["settings"]
             for path, before, *_ in changes:
                 part, _, name = path.partition("[")[0].partition(".")
                 if part == "settings":
@@ -96,15 +113,9 @@ class ChangedDefaults:
         return " and ".join(steps)
 
     def _list_changed_points(self) -> Iterable[tuple[Point, list[SpecDifference]]]:
-        for point in self.points[0].values():
+        for point in self.stored.points.values():
             if (changes := self.compare(point)) and changes.by_defaults:
                 yield point, changes.by_defaults
-
-    def _values_of(self, side: int, point: Point) -> dict[str, Any]:
-        sweep, own = self.sweeps[side], self.points[side][trial_key(point, 0)]
-        seed = sweep.first_seed + own.variant.seed_offset
-        with warnings.catch_warnings(action="ignore", category=InputWarning):
-            return {"first_seed": seed, **_list_values(build_trial_scenario(sweep, own, seed))}
 
 
 def describe_new_defaults(before: Scenario, now: Scenario) -> list[str]:
