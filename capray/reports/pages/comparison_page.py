@@ -73,9 +73,9 @@ def write_comparisons(
         suffix = f"-{number}" if number > 1 else ""
         in_figure = legend[0], legend[number]
         sections.append(comparison_section(narration, in_figure, f"answer{suffix}"))
-        sections.append(
-            collapsible_section(f"differences{suffix}", "All compared values", _all_values(table))
-        )
+        heading = "All compared values"
+        heading += f" from {' to '.join(narration.names)}" if len(comparisons) > 1 else ""
+        sections.append(collapsible_section(f"differences{suffix}", heading, _all_values(table)))
     sections += [_list_trials(results, legend), definitions_section()]
     title = join_names(legend)
     heading = (
