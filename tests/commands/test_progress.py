@@ -82,7 +82,7 @@ def test_the_time_left_counts_a_large_cluster_for_more_than_a_small_one(monkeypa
             super().show(progress)
 
     grid = Grid(nodes=(1, 2, 3, 12), durations=("0s",))
-    variant = Variant(label="register", policy="abd")
+    variant = Variant(label="register", policy="abd", base={"workload": {"rate": 20, "keys": 5}})
     sweep = Sweep(name="s", variants=(variant,), grids=(grid,), seeds=1, at_us=1000, after_us=1000)
     run_sweep(sweep, tmp_path, engine="local", progress=Line(lines.append))
     assert "2/4 trials, 15 s left" in lines[2]

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from generators.doc_pages import ROOT, code_blocks
 from support.command_line import run_cli
+from support.contention import contended
 
 import capray
 from capray.policies import load
@@ -74,7 +75,7 @@ class Rejects(Replica):
     def on_request(self, request):
         self.reply(request.id, "fail")
 '''
-SHORT = "--nodes 2 --at 500ms --for 500ms --after 500ms"
+SHORT = "--nodes 2 --rate 20 --keys 5 --at 500ms --for 500ms --after 500ms"
 
 
 @pytest.fixture(autouse=True)
@@ -97,7 +98,7 @@ def output_of(monkeypatch, capsys):
 def measure_partition(policy, seed):
     fault = {"shape": "0|1,2", "at": "300ms", "for": "1s"}
     scenario = {"policy": policy, "nodes": 3, "faults": [fault], "duration": "2s"}
-    return capray.measure(capray.simulate({**scenario, "cut_mode": "drop"}, seed))
+    return capray.measure(capray.simulate(contended({**scenario, "cut_mode": "drop"}), seed))
 
 
 def test_hints_are_lost_only_if_the_stand_in_drops_them(policies):

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from support.contention import contended
 from support.tiny_sweep import TINY_SWEEP
 
 from capray.commands.reproduce import reproduce_directory
@@ -21,7 +22,9 @@ def test_repair_by_the_final_reads_is_not_convergence():
     # Until the final reads, the clients only write, and too rarely to overwrite every key.
     workload = {"rate": 1, "read_share": 0, "keys": 40}
     row = measure(
-        simulate({**scenario, "duration": "27s", "quiet": "40s", "workload": workload}, 1)
+        simulate(
+            contended({**scenario, "duration": "27s", "quiet": "40s", "workload": workload}), 1
+        )
     )
     assert row["divergence_final"] == 0
     assert (row["convergence_us"], row["convergence_censored"]) == (None, True)
@@ -31,7 +34,7 @@ def test_repair_by_the_final_reads_is_not_convergence():
 def test_primary_showing_writes_that_a_later_failover_discards_has_not_converged():
     partition = {"shape": "leader-minority", "at": "5s", "for": "28s"}
     scenario = {"policy": "redis", "nodes": 5, "duration": "55s", "faults": [partition]}
-    row = measure(simulate({**scenario, "workload": {"rate": 3}}, 0))
+    row = measure(simulate(contended({**scenario, "workload": {"rate": 3}}), 0))
     assert row["lost_writes"] > 50 and row["convergence_us"] > 3_000_000
 
 
@@ -39,7 +42,7 @@ def test_an_acknowledged_compare_and_set_can_be_lost():
     scenario = {"policy": "redis", "nodes": 3, "settings": {"down_after": "2s"}, "duration": "30s"}
     scenario |= {"faults": [{"shape": "0|1,2", "at": "2s", "for": "10s"}]}
     scenario |= {"clients": [{"count": 1, "beside": 0}]}
-    record = simulate({**scenario, "workload": {"rate": 3, "update_share": 1}}, 1)
+    record = simulate(contended({**scenario, "workload": {"rate": 3, "update_share": 1}}), 1)
     assert not any(op.f == "write" for op in record.history)
     assert measure(record)["lost_writes"] > 0
 
@@ -48,18 +51,22 @@ def test_a_log_whose_only_record_died_with_its_leader_has_lost_that_record():
     scenario = {"policy": "kafka", "nodes": 1, "duration": "20s", "workload": {"rate": 0}}
     scenario |= {"requests": [{"at": "3s", "f": "append", "key": "k0", "value": 1}]}
     crash = {"kind": "crash-host", "at": "4s", "for": "1s", "nodes": [0]}
-    assert measure(simulate({**scenario, "faults": [crash]}, 1))["lost_writes"] == 1
+    assert measure(simulate(contended({**scenario, "faults": [crash]}), 1))["lost_writes"] == 1
 
 
 def test_a_trial_in_which_nothing_succeeded_is_not_called_linearizable():
     crash = {"kind": "crash-host", "at": "0s", "nodes": [0]}
-    row = measure(simulate({"policy": "rdbms", "nodes": 1, "duration": "2s", "faults": [crash]}, 1))
+    row = measure(
+        simulate(contended({"policy": "rdbms", "nodes": 1, "duration": "2s", "faults": [crash]}), 1)
+    )
     assert (row["availability"], row["linearizable"]) == (0, "unknown")
 
 
 def test_every_censored_flag_belongs_to_a_time_metric():
     partition = {"shape": "0|1,2", "at": "1s", "for": "1s"}
-    row = measure(simulate({"policy": "abd", "nodes": 3, "duration": "3s", "faults": [partition]}))
+    row = measure(
+        simulate(contended({"policy": "abd", "nodes": 3, "duration": "3s", "faults": [partition]}))
+    )
     flags = set(map(flag_metric_of, filter(times_an_event, row)))
     assert flags == {column for column in row if column.endswith("_censored")}
 

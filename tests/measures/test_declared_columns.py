@@ -3,6 +3,7 @@
 from functools import cache
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.measures.measure import DEFINITIONS, parse_column
@@ -52,7 +53,7 @@ TRIALS = {
 def columns_of(kind: str) -> list[str]:
     policy, fields = TRIALS[kind]
     scenario = {"policy": policy, "nodes": 3, "duration": "4s", "faults": [PARTITION]}
-    record = capray.simulate(scenario | {"workload": {"rate": 5}} | fields, seed=0)
+    record = capray.simulate(contended(scenario | {"workload": {"rate": 5}} | fields), seed=0)
     return list(capray.measure(record, needs=(2, 2)))
 
 

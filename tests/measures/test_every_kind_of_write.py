@@ -7,6 +7,7 @@ from typing import get_args, get_type_hints
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 from support.operations import operation
 
 from capray.addons.choose.constraints import parse_constraint
@@ -21,7 +22,6 @@ from capray.measures.findings import findings_of
 from capray.measures.measure import measure
 from capray.policies import POLICIES
 from capray.record.operation_kinds import OPERATION_KINDS, Effect
-from capray.scenario.scenario import from_dict
 from capray.scenario.workload import ROWS_PER_TRANSACTION, ScheduledRequest
 from capray.simulation.trial import simulate
 
@@ -40,7 +40,7 @@ BASE |= {"quiet": "0s"}
 
 
 def operations_of(setup):
-    scenario = from_dict(BASE | setup)
+    scenario = contended(BASE | setup)
     if scenario.transactions:
         return {"txn"}
     plain = ("write", scenario.policy_class.deletes(scenario.policy_settings))
@@ -108,14 +108,14 @@ def test_a_lost_or_hidden_operation_gets_no_all_clear(f, setup, ttl_us):
         for at_s, request in zip((5, 7, 9), requests_around(f, ttl_us))
     )
     scenario = BASE | SETUPS[setup]
-    healthy = simulate(scenario | {"requests": [first, change, read]}, 0)
+    healthy = simulate(contended(scenario | {"requests": [first, change, read]}), 0)
     assert [op.type for op in healthy.history] == ["ok"] * 3
     row, truth, _ = verdicts(healthy)
     assert not findings_of(row).anomalies
     assert truth != NO
 
     # The client has its acknowledgement, but the cluster behaves as if it never got the request.
-    without = simulate(scenario | {"requests": [first, read]}, 0)
+    without = simulate(contended(scenario | {"requests": [first, read]}), 0)
     before, after = without.history
     history = [before, healthy.history[1], after]
     effect = OPERATION_KINDS[f].effect

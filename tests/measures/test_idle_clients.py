@@ -2,6 +2,7 @@
 
 import pytest
 from support.command_line import run_cli
+from support.contention import contended
 from support.record_builders import S, measure_history, partition_window, write
 
 from capray import measure, simulate
@@ -103,7 +104,7 @@ def test_a_write_from_before_the_heal_does_not_prolong_a_trial():
     scenario = {"policy": "abd", "nodes": 3, "workload": {"rate": 0.02}, "faults": [fault]}
     idle_after_a_failure = 0
     for seed in range(6):
-        record = simulate(scenario, seed)
+        record = simulate(contended(scenario), seed)
         failed = [op for op in record.history if op.f == "write" and op.type != "ok"]
         if any(op.invoke >= record.faults[0].until for op in failed):
             continue  # TCP had not reconnected yet, which is a reason to wait.

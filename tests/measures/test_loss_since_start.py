@@ -1,6 +1,7 @@
 """A loss that reaches back to the trial's start is only a lower bound."""
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.measures.readings import Kind, read
@@ -16,7 +17,7 @@ def measure(policy, fault, at_s, seed=0, **fields):
         "duration": f"{at_s + 80}s",
         "workload": {"total_rate": 6, "keys": 4},
     }
-    return capray.measure(capray.simulate(scenario | fields, seed))
+    return capray.measure(capray.simulate(contended(scenario | fields), seed))
 
 
 @pytest.mark.parametrize("policy", ["redis", "kafka"])

@@ -12,6 +12,7 @@ import shutil
 
 import pytest
 from generators.doc_pages import ROOT
+from support.contention import contended
 
 import capray
 from capray.addons.benchmarks import time_memory_growth
@@ -101,7 +102,7 @@ def test_the_figure_over_time_is_drawn(tmp_path):
 
 def test_the_figures_of_a_record_are_drawn():
     scenario = {"policy": "etcd", "nodes": 3, "duration": "3s", "trace_us": [2_000_000, 2_500_000]}
-    record = capray.simulate(scenario)
+    record = capray.simulate(contended(scenario))
     for figure in (capray.timeline, capray.spacetime, lambda it: capray.plot_over_time({"a": it})):
         assert figure(record).data
 

@@ -17,11 +17,12 @@ from pathlib import Path
 import pytest
 from broken.table import BUGS, SCHEDULES, Bug, broken_claims
 from support.command_line import run_cli
+from support.contention import contended
 from support.extended import first_of_each
 
 from capray.policies import POLICIES, load
 from capray.record.record import Record
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
@@ -39,12 +40,12 @@ BY_SCHEDULE = {
 
 @lru_cache
 def scenario(bug: Bug, broken: bool) -> Scenario:
-    return from_dict(bug.scenario(broken))
+    return contended(bug.scenario(broken))
 
 
 def trial(bug: Bug, broken: bool, seed: int) -> Record:
     if duration := LONGER.get((bug.schedule, seed)):
-        return simulate(from_dict(bug.scenario(broken) | {"duration": duration}), seed)
+        return simulate(contended(bug.scenario(broken) | {"duration": duration}), seed)
     return simulate(scenario(bug, broken), seed)
 
 

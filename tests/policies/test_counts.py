@@ -27,7 +27,7 @@ TRIAL = {
     "nodes": 3,
     "duration": "12s",
     "quiet": "1s",
-    "workload": {"rate": 5},
+    "workload": {"rate": 5, "keys": 5},
     "faults": [{"shape": "leader-minority", "at": "2s", "for": "8s"}],
 }
 FACTOR, SLACK = 1.25, 20  # by how much a count may differ from the stored one

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.contention import contended
 from support.random_histories import random_history
 from support.record_builders import S, applied, applied_everywhere, partition_window, record
 from support.record_builders import write as told
@@ -93,7 +94,7 @@ def test_a_policy_without_deletes_rejects_delete_share(policy: str) -> None:
         "mongodb",
         "mysql",
     ):
-        assert from_dict({**DELETE, "policy": policy}).policy_class.deletes(None) == "delete"
+        assert contended({**DELETE, "policy": policy}).policy_class.deletes(None) == "delete"
         return
     with pytest.raises(
         InputError,
@@ -121,7 +122,7 @@ def test_a_policy_without_deletes_rejects_delete_share(policy: str) -> None:
 def test_a_deleted_key_reads_as_none_and_histories_stay_linearizable(
     policy: str, settings: dict[str, Any]
 ) -> None:
-    record = simulate(from_dict({**DELETE, "policy": policy, "settings": settings, "nodes": 3}), 1)
+    record = simulate(contended({**DELETE, "policy": policy, "settings": settings, "nodes": 3}), 1)
     row = measure(record)
     deleted = [op for op in record.history if op.f == "delete" and op.type == "ok"]
     assert (

@@ -1,12 +1,13 @@
 """Messages that must not overtake a disk sync, checked with the policies' invariants."""
 
+from support.contention import contended
+
 from capray.addons.searching.evaluate import run
 from capray.addons.searching.invariant_monitor import invariants_of
-from capray.scenario.scenario import from_dict
 
 
 def run_checked(invariant: str, seed: int, **fields):
-    scenario = from_dict({"nodes": 3, "quiet": "0s", **fields})
+    scenario = contended({"nodes": 3, "quiet": "0s", **fields})
     return run(scenario, seed, {invariant: invariants_of(scenario.policy_class)[invariant]})
 
 

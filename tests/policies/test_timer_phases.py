@@ -1,6 +1,7 @@
 """A result does not depend on when a fault begins, because the seed draws the timers' phases."""
 
 import pytest
+from support.contention import contended
 
 import capray
 
@@ -42,7 +43,7 @@ def measure_seeds(timer, periods, **fields):
         "duration": f"{at_ms + observed_s * 1000}ms",
     }
     scenario = {"nodes": 3, "workload": {"rate": 4}, "final_reads": False} | scenario | timing
-    records = (capray.simulate(scenario | fields, seed) for seed in range(8))
+    records = (capray.simulate(contended(scenario | fields), seed) for seed in range(8))
     return [capray.measure(record)[metric] / 1e6 for record in records]
 
 

@@ -1,6 +1,7 @@
 """What a crash loses if MySQL or PostgreSQL acknowledges a commit without syncing it."""
 
 import pytest
+from support.contention import contended
 
 import capray
 
@@ -19,7 +20,7 @@ def lost_keys(policy: str, settings: dict, kind: str) -> str:
         "requests": writes + [{"at": "42s", "key": key} for key in WRITTEN_AT],
         "faults": [{"kind": kind, "nodes": [0], "at": "40s", "for": "1s"}],
     }
-    history = capray.simulate(scenario, seed=0).history
+    history = capray.simulate(contended(scenario), seed=0).history
     assert [op.type for op in history] == ["ok"] * 6
     return " ".join(op.key for op in history if op.f == "read" and op.result is None)
 

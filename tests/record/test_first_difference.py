@@ -4,6 +4,7 @@ import copy
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray import simulate
 from capray.record.first_difference import describe_first_record_difference
@@ -11,7 +12,7 @@ from capray.record.first_difference import describe_first_record_difference
 
 @pytest.fixture
 def records():
-    record = simulate({"policy": "abd", "nodes": 3, "duration": "1s"}, seed=1)
+    record = simulate(contended({"policy": "abd", "nodes": 3, "duration": "1s"}), seed=1)
     return record, copy.deepcopy(record)
 
 

@@ -6,12 +6,12 @@ from typing import Any, ClassVar
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.replica import Message, Replica, Stream
 from capray.replica.tcp import first_timeout_us
 from capray.scenario.latency.distributions import Constant
 from capray.scenario.links import Link
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S, MS = 1_000_000, 1_000
@@ -64,7 +64,7 @@ def run(
     Scripted.script, Scripted.events = script, []
     fields = {"nodes": 2, "duration": "130s", "workload": {"rate": 0}, "faults": faults}
     link = msgspec.to_builtins(Link(latency=Constant(latency_us)))
-    simulate(from_dict({"policy": f"{__name__}:Scripted", "link": link, **fields}), seed)
+    simulate(contended({"policy": f"{__name__}:Scripted", "link": link, **fields}), seed)
     return Scripted.events
 
 

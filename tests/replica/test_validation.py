@@ -6,13 +6,13 @@ from typing import Annotated, Any
 import msgspec
 import pytest
 from msgspec import Meta
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.policies import POLICIES, load
 from capray.ray_actors.jobs.trial_jobs import run_trial_catching_failure
 from capray.replica import Message, Replica, Request, Settings
 from capray.replica.validation import check
-from capray.scenario.scenario import from_dict
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
 
 
@@ -41,7 +41,7 @@ class Talks(Replica):
 
 @pytest.fixture
 def scenario() -> Any:
-    return from_dict({"policy": f"{__name__}:Talks", "nodes": 3, "duration": "5s"})
+    return contended({"policy": f"{__name__}:Talks", "nodes": 3, "duration": "5s"})
 
 
 UNNAMED = "policy: Talks sends Forgotten, which is not accepted; add the class to MESSAGES, which now lists Said"

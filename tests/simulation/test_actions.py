@@ -1,6 +1,7 @@
 """Faults that a replica carries out: operators' commands and the crash of one process."""
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.errors import InputError
@@ -15,7 +16,9 @@ PATRONI = {"ttl": "20s", "loop_wait": "2s", "retry_timeout": "3s"}
 
 def run(policy, faults=(), duration="12s", **settings):
     raw = {"policy": policy, "nodes": 3, "settings": settings, "faults": list(faults)}
-    return capray.simulate(raw | {"duration": duration, "quiet": "1s", "workload": {"rate": 4}})
+    return capray.simulate(
+        contended(raw | {"duration": duration, "quiet": "1s", "workload": {"rate": 4}})
+    )
 
 
 @pytest.mark.parametrize(

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 from support.connection_policy import Caller, TextMessage, call_on_node
+from support.contention import contended
 
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 
 MS, S = 1_000, 1_000_000
@@ -118,7 +118,7 @@ class Writer(Caller):
 def trial(policy: type[Caller], *faults: dict[str, Any], nodes: int = 2, **more: Any) -> Trial:
     """With the policy's own traffic alone."""
     raw = {"policy": f"{__name__}:{policy.__name__}", "nodes": nodes, "duration": "30s", **more}
-    return Trial(from_dict({**raw, "workload": {"rate": 0}, "faults": list(faults)}), 1)
+    return Trial(contended({**raw, "workload": {"rate": 0}, "faults": list(faults)}), 1)
 
 
 def lasting(kind: str, first: float, last: float, **more: Any) -> dict[str, Any]:

@@ -2,11 +2,11 @@
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 
 from capray import simulate
 from capray.addons.real_servers.struck_nodes import faults_as_they_struck
 from capray.replica import SECOND, Replica
-from capray.scenario.scenario import from_dict
 from capray.scenario.workload import LEADER
 
 
@@ -39,7 +39,7 @@ class ShardFailover(Failover):
 
 def scenario_of(*faults, policy="Failover", **fields):
     raw = {"policy": f"{__name__}:{policy}", "nodes": 3, "duration": "9s", "workload": {"rate": 0}}
-    return from_dict(raw | {"faults": [{"for": "1s", **fault} for fault in faults]} | fields)
+    return contended(raw | {"faults": [{"for": "1s", **fault} for fault in faults]} | fields)
 
 
 @pytest.mark.parametrize("policy", ["Failover", "ShardFailover"])

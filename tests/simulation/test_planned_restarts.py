@@ -1,6 +1,7 @@
 """Clean stops, start times and rolling restarts, with a policy whose timing is known exactly."""
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.addons.choose.constraints import parse_constraint
@@ -75,7 +76,7 @@ class Timed(Replica):
 
 def scenario(*faults, **fields):
     plain = {"policy": f"{__name__}:Timed", "nodes": 3, "workload": {"rate": 1}}
-    return from_dict({**plain, "faults": [{"at": "10s", **it} for it in faults], **fields})
+    return contended({**plain, "faults": [{"at": "10s", **it} for it in faults], **fields})
 
 
 def run(*faults, **fields) -> Record:
@@ -191,7 +192,7 @@ def test_a_stuck_restart_names_its_node_and_meets_no_requirement():
 def test_failed_requests_leave_out_only_the_clients_of_stopped_nodes():
     plain = {"policy": "abd", "nodes": 3, "start_time": "2s"}
     record = capray.simulate(
-        {**plain, "faults": [{"at": "2s", **rolling(wait="1s")}]} | {"duration": "9s"}
+        contended({**plain, "faults": [{"at": "2s", **rolling(wait="1s")}]} | {"duration": "9s"})
     )
     down = [(fault.nodes[0], fault.at, fault.until) for fault in record.faults[1:]]
     expected = [
@@ -209,7 +210,9 @@ def test_failed_requests_leave_out_only_the_clients_of_stopped_nodes():
 def test_the_nodes_of_one_stop_return_separately():
     faults = [{"kind": "stop", "nodes": [0, 1], "at": "1s", "for": "1s"}]
     faults += [{"kind": "crash-process", "nodes": [1], "at": "1.5s"}]
-    record = capray.simulate({"policy": "abd", "nodes": 3, "faults": faults, "duration": "4s"})
+    record = capray.simulate(
+        contended({"policy": "abd", "nodes": 3, "faults": faults, "duration": "4s"})
+    )
     row = capray.measure(record)
     assert record.faults[0].until is None
     assert row["lost_writes"] == 0 and not row["write_outage_censored"]
@@ -219,7 +222,7 @@ def test_the_nodes_of_one_stop_return_separately():
 def test_servers_that_are_still_shutting_down_have_lost_no_write(policy):
     stop = {"kind": "stop", "nodes": [0, 1, 2], "at": "3s", "for": "1s"}
     plain = {"policy": policy, "nodes": 3, "workload": {"rate": 2}, "faults": [stop]}
-    record = capray.simulate({**plain, "duration": "5s", "quiet": "0s"})
+    record = capray.simulate(contended({**plain, "duration": "5s", "quiet": "0s"}))
     assert any(stop.exited is None for stop in record.faults[0].stops)
     assert capray.measure(record)["lost_writes"] == 0
 
@@ -229,14 +232,14 @@ def test_a_short_crash_right_after_an_exit_leaves_the_node_reachable():
     faults = [{"kind": "stop", "nodes": [2], "at": "2s", "for": "1ms"}]
     faults += [{"kind": "crash-process", "nodes": [2], "at": "2030ms", "for": "60ms"}]
     plain = {"policy": "abd", "nodes": 3, "workload": {"rate": 1}, "link": {"floor": "100ms"}}
-    trial = from_dict({**plain, "faults": faults, "duration": "6s"})
+    trial = contended({**plain, "faults": faults, "duration": "6s"})
     record = capray.simulate(trial)
     assert {op.type for op in record.history if op.final} == {"ok"}
     assert simulate_in_windows(trial, 0) == record
 
 
 def test_the_output_states_the_rules_and_the_start_time():
-    trial = from_dict(
+    trial = contended(
         {"policy": "abd", "nodes": 3, "faults": [{"at": "1s", **rolling()}], "duration": "2s"}
     )
     record = capray.simulate(trial)

@@ -5,6 +5,7 @@ CI also runs this folder against a compiled installation, which checks annotatio
 
 import numpy as np
 import pytest
+from support.contention import contended
 
 import capray
 from capray.replica import Action, Message, Replica, Stream, majority
@@ -86,7 +87,9 @@ def run_trial():
         {"kind": "wipe", "nodes": [1], "at": "600ms", "for": "100ms"},
     ]
     scenario = {"policy": EveryCall, "nodes": 3, "duration": "1s"}
-    records = [capray.simulate({**scenario, "faults": it}) for it in (faults, faults[:2])]
+    records = [
+        capray.simulate(contended({**scenario, "faults": it})) for it in (faults, faults[:2])
+    ]
     return [(record.digest(), repr(record.members), record.shard_roles) for record in records]
 
 

@@ -2,11 +2,12 @@
 
 import pytest
 from support.actor_turns import apply_actor_answer
+from support.contention import contended
 
 from capray.policies.zookeeper.zab_messages import Inform
 from capray.policies.zookeeper.zab_observer import Observer
 from capray.ray_actors.node_actor import run_turn
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.host_turn_scheduler import FinishedTrial, TrialBatch
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import NodeHost, simulate_in_windows
@@ -15,7 +16,7 @@ from capray.simulation.windowed import NodeHost, simulate_in_windows
 def with_observers(duration: str = "2s", **fields: object) -> Scenario:
     cluster = {"policy": "zookeeper", "nodes": 12, "settings": {"voters": 3, "tick_time": "500ms"}}
     workload = {"rate": 3, "read_share": 0.1}
-    return from_dict(
+    return contended(
         cluster | {"duration": duration, "workload": workload, "final_reads": False} | fields
     )
 

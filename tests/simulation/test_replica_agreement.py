@@ -1,6 +1,7 @@
 """A trial of a database without leaders continues until its replicas agree, and no longer."""
 
 import pytest
+from support.contention import contended
 from support.record_builders import S, applied
 
 import capray
@@ -96,7 +97,7 @@ def test_a_trial_ends_soon_after_its_replicas_have_converged(variant, seed):
     scenario = WITHOUT_HINTS | VARIANTS[variant]
     if "faults" in VARIANTS[variant]:  # These keys outlast the change of membership.
         scenario["workload"] = {"total_rate": 6, "keys": 120}
-    record = capray.simulate(scenario, seed)
+    record = capray.simulate(contended(scenario), seed)
     row = capray.measure(record)
     assert not record.unsettled
     assert row["convergence"] > 20 * S
@@ -113,7 +114,7 @@ def test_a_trial_ends_soon_after_its_replicas_have_converged(variant, seed):
     ],
 )
 def test_a_trial_is_not_extended_without_need_or_permission(change):
-    record = capray.simulate(WITHOUT_HINTS | change, 0)
+    record = capray.simulate(contended(WITHOUT_HINTS | change), 0)
     assert record.extension_us == 0
     assert not record.unsettled
 
@@ -121,7 +122,9 @@ def test_a_trial_is_not_extended_without_need_or_permission(change):
 @pytest.mark.extended
 @pytest.mark.parametrize("shape", ["isolate", "bridge"])
 def test_replicas_that_a_lasting_partition_separates_are_not_awaited(shape):
-    record = capray.simulate(WITHOUT_HINTS | {"faults": [{"shape": shape, "at": "2s"}]}, 0)
+    record = capray.simulate(
+        contended(WITHOUT_HINTS | {"faults": [{"shape": shape, "at": "2s"}]}), 0
+    )
     assert record.extension_us <= 20 * S
     assert not record.unsettled
 
@@ -129,7 +132,7 @@ def test_replicas_that_a_lasting_partition_separates_are_not_awaited(shape):
 @pytest.mark.extended
 def test_gossip_that_always_lags_does_not_keep_a_trial_running():
     slow = {"policy": "crdt", "nodes": 9, "settings": {"gossip_interval": "5s"}}
-    record = capray.simulate(WITHOUT_HINTS | slow | {"faults": [CUT | {"at": "20s"}]}, 0)
+    record = capray.simulate(contended(WITHOUT_HINTS | slow | {"faults": [CUT | {"at": "20s"}]}), 0)
     assert record.extension_us <= 30 * S
     assert capray.measure(record)["convergence"] is not None
 
@@ -151,6 +154,6 @@ def test_a_cluster_that_never_served_a_request_is_not_extended():
         "workload": {"total_rate": 1},
         "faults": [{"shape": "leader-zone", "at": "10s", "for": "5s"}],
     }
-    record = capray.simulate(scenario, 0)
+    record = capray.simulate(contended(scenario), 0)
     assert all(op.type != "ok" for op in record.history)
     assert record.extension_us == 0

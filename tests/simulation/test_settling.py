@@ -5,6 +5,7 @@ from itertools import pairwise
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 
 from capray import InputError, measure, simulate
 from capray.addons.choose.constraints import parse_constraint
@@ -13,7 +14,6 @@ from capray.measures.service.settling import describe_unsettled
 from capray.policies import POLICIES
 from capray.record.record import Unsettled
 from capray.replica import MINUTE, SECOND, PendingWork, Replica
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 from capray.simulation.windowed import simulate_in_windows
 
@@ -21,7 +21,7 @@ from capray.simulation.windowed import simulate_in_windows
 def scenario_of(policy, *faults, **fields):
     faults = [{"at": "10s", **fault} for fault in faults]
     plain = {"policy": policy, "nodes": 3, "workload": {"rate": 1}, "faults": faults}
-    return from_dict(plain | fields)
+    return contended(plain | fields)
 
 
 SHORT_CRASH = {"kind": "crash-process", "for": "1s"}

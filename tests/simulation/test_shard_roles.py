@@ -1,6 +1,7 @@
 """Leader changes, split brain and the target `leader` follow the shard of a role."""
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.explaining.trial.outage import describe_writes_on_both_sides
@@ -38,7 +39,7 @@ class Usurper(Pairs):
 def run(policy, *faults, **more):
     timed = [{"at": "1s", "for": "2s", **fault} for fault in faults]
     raw = {"policy": f"{__name__}:{policy}", "nodes": 6, "duration": "4s", "faults": timed}
-    return capray.simulate(raw | more)
+    return capray.simulate(contended(raw | more))
 
 
 @pytest.mark.parametrize(("policy", "changes"), [("Pairs", 0), ("Usurper", 1)])

@@ -3,9 +3,9 @@
 import gc
 
 import pytest
+from support.contention import contended
 
 from capray.ray_actors.jobs.trial_jobs import run_local
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial, garbage_collection_paused_for, simulate
 from capray.simulation.windowed import NodeHost, WindowedTrial, decode_reports, encode
 
@@ -16,7 +16,7 @@ def run(fault, skips):
     """Return the record of a ZooKeeper with observers, and the number of its events."""
     cluster = {"policy": "zookeeper", "settings": {"voters": 3}, "nodes": 6}
     load = {"workload": {"rate": 5}, "duration": "3s", "quiet": "1s"}
-    trial = Trial(from_dict({**cluster, **load, "faults": [fault]}), 0)
+    trial = Trial(contended({**cluster, **load, "faults": [fault]}), 0)
     if skips:
         trial.skip_unobserved_syncs()
     events = 0
@@ -47,7 +47,7 @@ def test_a_fault_that_can_observe_a_sync_keeps_all_events(fault):
 
 @pytest.mark.parametrize(("nodes", "collects"), [(5, True), (100, False)])
 def test_only_a_large_trial_stops_the_collector_and_a_failure_ends_the_pause(nodes, collects):
-    scenario = from_dict({"policy": "abd", "nodes": nodes})
+    scenario = contended({"policy": "abd", "nodes": nodes})
     before = gc.get_threshold()
     with pytest.raises(RuntimeError), garbage_collection_paused_for(scenario):
         assert bool(gc.get_threshold()[0]) == collects
@@ -56,7 +56,7 @@ def test_only_a_large_trial_stops_the_collector_and_a_failure_ends_the_pause(nod
 
 
 def test_the_caller_keeps_its_collector_settings_between_local_trials():
-    scenario = from_dict({"policy": "abd", "nodes": 3, "duration": "1s"})
+    scenario = contended({"policy": "abd", "nodes": 3, "duration": "1s"})
     before = gc.get_threshold()
     results = run_local([(0, scenario, 0), (1, scenario, 1)], lambda *_: gc.get_threshold())
     assert next(results).outcome[0] > before[0]
@@ -82,7 +82,7 @@ def run_in_windows(scenario, open_nodes):
 def test_the_nodes_of_a_sweep_are_woken_less_often_and_still_record_every_timeout(policy):
     load = {"workload": {"rate": 5, "deadline": "50ms"}, "duration": "2s", "quiet": "100ms"}
     faults = [{"shape": "majority", "at": "1s"}]
-    scenario = from_dict({"policy": policy, "nodes": 3, **load, "faults": faults}).resolved()
+    scenario = contended({"policy": policy, "nodes": 3, **load, "faults": faults}).resolved()
     record, wake_ups = run_in_windows(scenario, NodeHost.create_nodes_deferring_errors)
     assert record == simulate(scenario, 0)
     assert any(operation.error == "timeout" for operation in record.history)

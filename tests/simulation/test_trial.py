@@ -6,12 +6,13 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.policies.rdbms.replica import Rdbms
 from capray.record.record import Record
 from capray.scenario.faults import Fault
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.scenario.workload import Workload
 from capray.simulation.events import push
 from capray.simulation.trial import STOP, Trial, simulate
@@ -22,6 +23,7 @@ S = 1_000_000
 def cut(**fields: object) -> Scenario:
     given = {
         "policy": "abd",
+        "workload": Workload(rate=20, keys=5),
         "faults": (Fault(shape="0,1|2,3,4", at_us=5 * S, for_us=5 * S),),
         "duration_us": 15 * S,
         **fields,
@@ -226,15 +228,17 @@ def test_writes_lost_with_an_entire_journal_are_counted_without_discard_events(
 def test_the_internode_tcp_user_timeout_does_not_apply_to_client_connections() -> None:
     """Cassandra sets TCP_USER_TIMEOUT in SocketFactory, for internode connections alone."""
     record = simulate(
-        {
-            "policy": "cassandra",
-            "nodes": 1,
-            "duration": "25s",
-            "settings": {"internode_tcp_user_timeout": "3s"},
-            "workload": {"rate": 5, "deadline": "500ms"},
-            "clients": [{"name": "phone", "count": 1, "knows": [0]}],
-            "faults": [{"kind": "crash-host", "nodes": [0], "at": "6s", "for": "14s"}],
-        },
+        contended(
+            {
+                "policy": "cassandra",
+                "nodes": 1,
+                "duration": "25s",
+                "settings": {"internode_tcp_user_timeout": "3s"},
+                "workload": {"rate": 5, "deadline": "500ms"},
+                "clients": [{"name": "phone", "count": 1, "knows": [0]}],
+                "faults": [{"kind": "crash-host", "nodes": [0], "at": "6s", "for": "14s"}],
+            }
+        ),
         seed=3,
     )
     silent = [one.error for one in record.history if 7_000_000 < one.invoke < 19_000_000]
@@ -249,7 +253,7 @@ def test_a_node_uses_the_fast_path_only_while_healthy() -> None:
         {"kind": "crash-process", "nodes": [0], "at": "500ms", "for": "200ms"},
     ]
     scenario = {"policy": "redis", "nodes": 3, "duration": "1s", "faults": faults}
-    trial = Trial(from_dict(scenario).resolved(), 1)
+    trial = Trial(contended(scenario).resolved(), 1)
     ways = set()
     for instant in range(0, 1_000_000, 1000):
         trial.advance(instant)

@@ -3,11 +3,12 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.explaining.trial.fault_caveats import fault_notes
 from capray.record.record import Record
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial, simulate
 from capray.simulation.windowed import simulate_in_windows
 
@@ -17,7 +18,7 @@ LATENCY = 2 * MS
 
 def trial(**fault: Any) -> Scenario:
     """Three nodes of ABD that write at times, on links and disks that take a known time."""
-    return from_dict(
+    return contended(
         {
             "policy": "abd",
             "nodes": 3,
@@ -65,7 +66,7 @@ def test_the_nth_disk_sync_on_a_node_triggers_the_fault() -> None:
 def test_both_spellings_of_a_role_trigger_give_the_same_trial() -> None:
     raw = {"policy": "etcd", "nodes": 3, "duration": "3s", "workload": {"rate": 5.0}}
     one, other = (
-        run(from_dict({**raw, "faults": [{"kind": "pause", "for": "50ms", **how}]}))
+        run(contended({**raw, "faults": [{"kind": "pause", "for": "50ms", **how}]}))
         for how in ({"on": "role:leader"}, {"on_role": "leader"})
     )
     assert one.faults == other.faults and one.faults[0].at > 0

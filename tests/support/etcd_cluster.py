@@ -9,7 +9,8 @@ from capray.policies.etcd.settings import EtcdSettings
 from capray.replica import SEND, SEND_ON
 from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
+from support.contention import contended
 
 
 def entries(*terms: int) -> tuple[Entry, ...]:
@@ -99,7 +100,7 @@ def scenario(
     **overrides: Any,
 ) -> Scenario:
     """Return a scenario of 22 s with five nodes. Keyword arguments override its fields."""
-    return from_dict(
+    return contended(
         {
             "policy": policy,
             "nodes": 5,

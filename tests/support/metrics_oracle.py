@@ -21,6 +21,7 @@ from collections import defaultdict
 import msgspec
 
 import capray
+from support.contention import contended
 from support.set_test_oracle import healthy_moments
 
 S = 1_000_000
@@ -107,7 +108,7 @@ def faults_of(rng, nodes, zones):
 
 
 def run(raw, seed, measured=True):
-    record = capray.simulate(raw, seed=seed)
+    record = capray.simulate(contended(raw), seed=seed)
     return msgspec.to_builtins(record), capray.measure(record) if measured else None
 
 

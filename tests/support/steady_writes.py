@@ -4,8 +4,8 @@ from itertools import pairwise
 from typing import Any
 
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
+from support.contention import contended
 
 S = 1_000_000
 
@@ -14,7 +14,7 @@ def run(policy: str, duration: str, *faults: dict[str, Any], seed: int = 0, **mo
     """Return a trial in which the client on each of three nodes writes ten times a second."""
     workload = {"rate": 10, "read_share": 0, "arrivals": "even", **more.pop("workload", {})}
     fields = {"policy": policy, "nodes": 3, "duration": duration, "workload": workload, **more}
-    return simulate(from_dict({**fields, "faults": list(faults)}), seed)
+    return simulate(contended({**fields, "faults": list(faults)}), seed)
 
 
 def longest_gap_s(record: Record, since_s: float) -> float:

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.addons.builtin_studies.partial_partition.outcomes import (
     CHANGES,
@@ -32,7 +33,6 @@ from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.experiments.partial_partitions import CUT_US, POLICIES, REPORT, SHAPES
 from capray.reports.study_page import draw
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.results import Results
 
@@ -76,7 +76,7 @@ def test_a_trial_with_a_new_seed_has_the_expected_outcome(
     (variant,) = sweep.variants
     fault = {"shape": variant.shape, "at_us": 10_000_000, "for_us": CUT_US}
     raw = {"policy": variant.policy, "settings": variant.settings, "faults": [fault]}
-    scenario = from_dict({**sweep.base, **raw, "nodes": 5, "duration": "72s"})
+    scenario = contended({**sweep.base, **raw, "nodes": 5, "duration": "72s"})
     assert row_of(scenario, simulate(scenario, 7))["outcome"] == outcome.name
 
 

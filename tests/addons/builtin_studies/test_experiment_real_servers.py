@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 
 import msgspec
 import pytest
+from support.contention import contended
 from support.recordings import REAL_SERVERS
 
 from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
@@ -205,7 +206,7 @@ def test_replaying_real_cassandra_requests_reproduces_stale_read_count_and_age(
     policy, settings = script.KNOWN.resolve_system("cassandra_rf3_wany_rone")
     fault = {"shape": "0,1|2,3,4", "at_us": cut.at, "for_us": cut.until - cut.at}
     raw = {"policy": policy, "nodes": 5, "settings": settings, "faults": [fault]}
-    scenario = from_dict({**script.BASE, **raw, "duration_us": measured.end})
+    scenario = contended({**script.BASE, **raw, "duration_us": measured.end})
     found, known = measure(simulate(scenario, 0)), measure(measured)
     assert found["operations"] == pytest.approx(known["operations"], abs=30)
     assert found["stale_reads"] == pytest.approx(known["stale_reads"], rel=0.2)
@@ -311,7 +312,7 @@ def test_the_initial_retransmission_timeout_is_configurable_with_link_rto() -> N
     faults = [{"shape": "0|1,2", "at": "2s", "for": "2s"}]
     base = {"policy": "zookeeper", "nodes": 3, "duration": "6s", "quiet": "0s", "faults": faults}
     plain, same, slow = (
-        from_dict({**base, "link": {"floor_us": 100, **more}})
+        contended({**base, "link": {"floor_us": 100, **more}})
         for more in ({}, {"rto_us": 200_000}, {"rto_us": 900_000})
     )
     assert plain.digest() == same.digest() != slow.digest()

@@ -1,11 +1,11 @@
 """The time at which a semisynchronous source falls back, as the MySQL study measures it."""
 
 import pytest
+from support.contention import contended
 
 from capray import simulate
 from capray.addons.builtin_studies.mysql.real_data import FAULT_AT_S
 from capray.addons.builtin_studies.mysql.trial_metrics import measure_replication
-from capray.scenario.scenario import from_dict
 
 
 @pytest.mark.parametrize(
@@ -28,6 +28,6 @@ def test_the_fallback_follows_the_timeout_if_too_few_replicas_are_reachable(
     }
     raw = {"policy": "mysql", "nodes": 3, "duration": f"{FAULT_AT_S + 5}s", "settings": settings}
     faults = [{"shape": shape, "at": f"{FAULT_AT_S}s", "for": "5s"}]
-    record = simulate(from_dict({**raw, "workload": {"rate": 10}, "faults": faults}), 0)
+    record = simulate(contended({**raw, "workload": {"rate": 10}, "faults": faults}), 0)
     expected = pytest.approx(2.2, abs=0.25) if falls_back else None
     assert measure_replication(record, needed)["async_s"] == expected

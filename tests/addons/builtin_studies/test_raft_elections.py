@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.contention import contended
 from support.recordings import REAL_SERVERS
 
 from capray.addons.builtin_studies.raft.answers import (
@@ -37,7 +38,7 @@ from capray.errors import InputError
 from capray.experiments import raft_elections as study
 from capray.measures.measure import measure
 from capray.reports.study_page import draw
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import Trial, simulate
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
@@ -278,7 +279,7 @@ def test_simulated_etcd_matches_real_etcd_under_a_partition(run: str) -> None:
     raw = {"policy": "etcd", "nodes": 5, "duration": "27s", "disk": "fsync-2ms", "link": link}
     faults = [{"shape": shape, "at": "5s", "for": "10s"}]
     settings = {"version": "3.4", "read_consistency": consistency}
-    scenario = from_dict({**raw, "workload": load, "faults": faults, "settings": settings})
+    scenario = contended({**raw, "workload": load, "faults": faults, "settings": settings})
     records = (simulate(scenario, seed) for seed in range(SIMULATED_SEEDS))
     found = [measure(record) | recovery_with_idle_time(record) for record in records]
     for name, column in MEASURES.items():

@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 from support.command_line import run_cli
+from support.contention import contended
 from support.record_builders import S, read, record, write
 
 import capray
 from capray.addons.choose.constraints import parse_constraint
 from capray.addons.choose.planned_fractions import PLANNED_FRACTIONS, measure_planned_fractions
-from capray.scenario.scenario import from_dict
 
 ONE = {"read_consistency": "ONE", "write_consistency": "ONE"}
 DILUTED = {"availability": 0.9, PLANNED_FRACTIONS: {"availability": 0.7}}
@@ -21,10 +21,12 @@ def test_the_planned_fractions_are_those_of_a_trial_of_fixed_length(policy, sett
     fields = {"policy": policy, "settings": settings, "nodes": 3}
     fields["workload"] = {"total_rate": 8, "keys": 80}
     fields["faults"] = [{"shape": "majority", "at": "5s", "for": "65s"}]
-    scenario = from_dict(fields)
+    scenario = contended(fields)
     record = capray.simulate(scenario, seed=1)
     planned = measure_planned_fractions(scenario, record)[PLANNED_FRACTIONS]
-    fixed = capray.measure(capray.simulate(fields | {"duration_us": scenario.load_us}, seed=1))
+    fixed = capray.measure(
+        capray.simulate(contended(fields | {"duration_us": scenario.load_us}), seed=1)
+    )
     extended = capray.measure(record)
     assert planned == {name: fixed[name] for name in planned}
     assert planned != {name: extended[name] for name in planned}
@@ -32,7 +34,7 @@ def test_the_planned_fractions_are_those_of_a_trial_of_fixed_length(policy, sett
 
 
 def test_a_waiting_read_is_not_stale_if_it_saw_a_delete_of_the_extension():
-    scenario = from_dict({"policy": "abd", "nodes": 3, "duration": "10s"})
+    scenario = contended({"policy": "abd", "nodes": 3, "duration": "10s"})
     history = [write(1, 0, S, S + 5), write(2, 0, 2 * S, 2 * S + 5), read(1, 1, 3 * S)]
     history.append(replace(read(None, 2, 9 * S), complete=12 * S))
     history.append(replace(write(3, 0, 11 * S, 11 * S + 5), f="delete", value=None))

@@ -9,6 +9,7 @@ from xml.etree import ElementTree
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.addons.play.animation.select_compared_policies import build_session_from_file
 from capray.addons.why import Why, why
@@ -22,7 +23,7 @@ from capray.errors import InputError, TrialsFailed
 from capray.explaining.trial.summary import summarize_trial
 from capray.ray_actors.engines.process_pool import ProcessPool
 from capray.replica import Replica
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.reseed import reseed_trial
 from capray.simulation.trial import Trial, simulate
@@ -66,7 +67,7 @@ class Edgy(Coin):
 def tossed(policy: str = "Coin", **more: Any) -> Scenario:
     load = {"rate": 20, "keys": 1, "read_share": 0.5}
     raw = {"policy": f"{__name__}:{policy}", "nodes": 1, "duration": "4s", "quiet": "100ms"}
-    return from_dict({**raw, "workload": {**load, "deadline": "1s"}, **more})
+    return contended({**raw, "workload": {**load, "deadline": "1s"}, **more})
 
 
 def unlucky(scenario: Scenario) -> int:
@@ -95,7 +96,7 @@ def here(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_reseeding_a_trial_keeps_its_past_and_changes_its_future() -> None:
     cut = {"shape": "0|1,2", "at": "1s", "for": "500ms"}
-    scenario = from_dict({"policy": "etcd", "nodes": 3, "duration": "4s", "faults": [cut]})
+    scenario = contended({"policy": "etcd", "nodes": 3, "duration": "4s", "faults": [cut]})
     histories = []
     for luck in (0, 1, 1):
         trial = Trial(scenario, 3)
@@ -138,7 +139,7 @@ def test_a_failure_caused_by_the_schedule_is_traced_to_the_decisive_fault() -> N
     cut = {"shape": "0|1,2", "at": "2s", "for": "1s"}
     load = {"rate": 10, "deadline": "1s"}
     raw = {"policy": "rdbms", "nodes": 3, "duration": "4s", "workload": load}
-    scenario = from_dict({**raw, "faults": [slow, cut]})
+    scenario = contended({**raw, "faults": [slow, cut]})
     found = why(scenario)
     assert found is not None and not found.by_luck and found.end == "unavailable"
     assert found.turn is not None and [one.at for one in found.turn] == [2 * S - 1, 2 * S]
@@ -163,7 +164,7 @@ def test_every_fault_necessary_for_the_failure_is_named() -> None:
 
 
 def test_timer_events_are_described_without_code_identifiers() -> None:
-    trial = Trial(from_dict({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
+    trial = Trial(contended({"policy": "kafka", "nodes": 3, "duration": "1s"}), 0)
     said = {
         one.description
         for one in narrate_events_until(trial, 700_000, trial.build_record(0), "ABC")

@@ -3,12 +3,13 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.commands.terminal.run_output.trial_summary import print_trial_summary
 from capray.explaining.trial.fault_caveats import fault_notes
 from capray.measures.measure import measure
 from capray.scenario.faults import placed_by_leader
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
 NOBODY = "node 0 was taken as the leader, because this policy has no leader"
@@ -16,7 +17,7 @@ NOBODY = "node 0 was taken as the leader, because this policy has no leader"
 
 def scenario(policy: str, **fault: Any) -> Scenario:
     raw = {"policy": policy, "nodes": 3, "duration": "3s", "workload": {"rate": 5.0}}
-    return from_dict({**raw, "faults": [{"at": "1s", "for": "1s", **fault}]})
+    return contended({**raw, "faults": [{"at": "1s", "for": "1s", **fault}]})
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """An answer names the known differences from real servers that affect it, and no others."""
 
 import pytest
+from support.contention import contended
 from support.mock_sandbox import mock_real_record
 
 from capray.addons.configs.table_of_faults import describe
@@ -8,7 +9,6 @@ from capray.addons.configs.table_of_faults.fault_table import FaultTable
 from capray.addons.configs.table_of_faults.fault_trials import FaultRow, measure_fault_trial
 from capray.addons.configs.table_of_faults.usual_faults import UsualFault
 from capray.explaining.trial.fault_caveats import fault_notes
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 GROUP = {"replication": "group"}
@@ -36,7 +36,7 @@ def scenario_of(policy, settings, *faults, nodes=3):
         "quiet": "1s",
         "workload": {"rate": 0.5, "keys": 1},
     }
-    return from_dict({"policy": policy, "settings": settings, "faults": [*faults], **fields})
+    return contended({"policy": policy, "settings": settings, "faults": [*faults], **fields})
 
 
 def differences(scenario, record):

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 from support.mock_sandbox import mock_real_record
 
 from capray import Grid, Record, Sweep, Variant, measure, simulate
@@ -103,7 +104,7 @@ def test_a_real_trial_names_the_active_controller_that_its_servers_chose(
 ) -> None:
     crash = {"kind": "crash-host", "nodes": [1], "at": "1s", "for": "1s"}
     fields = {"nodes": 3, "duration": "3s", "workload": {"rate": 0}, "faults": [crash]}
-    scenario = from_dict({"policy": "kafka", **fields})
+    scenario = contended({"policy": "kafka", **fields})
     record = mock_real_record(scenario, 0)
     record.real = replace(record.real, cluster={"active controller": "node 1"})
     assert scenario.policy_settings.first_controller(3) == 2

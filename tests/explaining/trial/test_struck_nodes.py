@@ -4,12 +4,12 @@ import re
 
 import pytest
 from support.command_line import run_cli
+from support.contention import contended
 
 import capray
 from capray.explaining.trial.fault_caveats import extract_fault_details, fault_notes
 from capray.explaining.trial.placements import placement_notes
 from capray.scenario.named_faults import KINDS
-from capray.scenario.scenario import from_dict
 from capray.simulation.net.active_fault import ActiveFault
 
 # These faults need more than a ZooKeeper ensemble in three zones.
@@ -35,7 +35,7 @@ def test_no_built_in_fault_hits_a_negative_node(monkeypatch, capsys, fault):
 def degrade(policy, target, **fields):
     fault = {"kind": "link", "nodes": target, "delay": "50ms", "at": "5s", "for": "1s"}
     raw = {"policy": policy, "nodes": 3, "duration": "7s", "workload": {"rate": 1}}
-    return from_dict({**raw, "faults": [fault], **fields})
+    return contended({**raw, "faults": [fault], **fields})
 
 
 @pytest.mark.parametrize("target", ["leader", "follower", "zone:leader"])
@@ -58,6 +58,6 @@ def test_a_standby_at_the_other_end_of_the_link_is_not_hit():
 
 def test_a_fault_that_never_started_names_its_role():
     fault = {"kind": "pause", "nodes": "leader", "on_role": "leader", "nth": 9, "for": "1s"}
-    scenario = from_dict({"policy": "etcd", "nodes": 3, "duration": "2s", "faults": [fault]})
+    scenario = contended({"policy": "etcd", "nodes": 3, "duration": "2s", "faults": [fault]})
     (note,) = fault_notes(scenario, capray.simulate(scenario, seed=1))
     assert note.startswith("pause leader for 1s")

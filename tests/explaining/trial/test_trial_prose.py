@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.operations import operation
 
 from capray.commands.support.trials.narrate_story import narrate_story
@@ -19,7 +20,6 @@ from capray.plotting.single_trial.request_strips import draw_trial
 from capray.record.record import FaultWindow, Record
 from capray.reports.pages.report_sections.trial_section import outcome_entropy
 from capray.scenario.fault_kinds import KINDS, FaultKind
-from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.scenario.toml_format import read_toml
 from capray.simulation.trial import simulate
@@ -156,7 +156,7 @@ def test_the_trial_figure_shades_and_labels_every_fault() -> None:
         {"kind": "pause", "nodes": [0], "at": "6s", "for": "4s"},
     ]
     raw = {"policy": "etcd", "nodes": 3, "duration": "12s", "faults": faults}
-    svg = draw_trial(summarize_trial(simulate(from_dict(raw), 1)), "etcd")
+    svg = draw_trial(summarize_trial(simulate(contended(raw), 1)), "etcd")
     assert svg.count('opacity=".07"') == 2
     assert re.findall(r">(network partition|healed|while paused|ended)<", svg) == [
         *("network partition", "healed", "while paused", "ended")
@@ -210,7 +210,7 @@ def test_the_summary_reports_updates_lost_to_concurrent_writers() -> None:
     """Each client reads, adds, and writes back without a condition."""
     workload = {"rate": 4, "keys": 1, "read_share": 0, "update_share": 1, "updates": "blind"}
     scenario = {"policy": "zookeeper", "nodes": 3, "duration": "9s", "workload": workload}
-    found = simulate({**scenario, "clients": [{"count": 6}]}, 1)
+    found = simulate(contended({**scenario, "clients": [{"count": 6}]}), 1)
     lost = measure(found)["lost_updates"]
     assert lost > 1 and f"{lost} updates were lost to concurrent writers" in describe_trial(
         summarize_trial(found)

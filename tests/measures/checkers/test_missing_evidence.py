@@ -13,6 +13,7 @@ from random import Random
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 from support.ladders import status_of
 from support.operations import operation
 
@@ -23,7 +24,6 @@ from capray.measures.checkers.consistency_levels import check_all_levels
 from capray.measures.checkers.specs.builtin import MODELS
 from capray.measures.checkers.weak.eventual import check_eventual
 from capray.record.record import Operation, Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 SEEDS = range(2_000 if os.environ.get("CAPRAY_FULL") else 150)
@@ -87,7 +87,7 @@ def test_final_state_is_never_valid_if_final_reads_are_missing(
 def trial(policy: str) -> Record:
     faults = [{"shape": "0|1,2", "at": "1s", "for": "2s"}]
     given = {"nodes": 3, "faults": faults, "duration": "4s", "workload": {"rate": 3, "keys": 2}}
-    return simulate(from_dict({"policy": policy, **given}), 0)
+    return simulate(contended({"policy": policy, **given}), 0)
 
 
 @pytest.mark.parametrize("policy", ["abd", "cassandra", "dynamo", "crdt"])
@@ -132,7 +132,7 @@ def test_keys_of_a_dead_node_leave_eventual_consistency_unknown() -> None:
     given = {"policy": "cassandra", "nodes": 4, "faults": [crash], "duration": "4s"}
     given |= {"workload": {"rate": 3, "keys": 8}}
     for replicas, status in ((1, "unknown"), (3, "valid")):
-        record = simulate(from_dict({**given, "settings": {"replication_factor": replicas}}), 0)
+        record = simulate(contended({**given, "settings": {"replication_factor": replicas}}), 0)
         assert check_trial_levels(record)["eventual"].status == status
 
 

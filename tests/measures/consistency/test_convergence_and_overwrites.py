@@ -2,6 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 from support.record_builders import S, applied, partition_window, record, write
 
 import capray
@@ -18,7 +19,7 @@ CASSANDRA = {
 def test_replicas_that_reconnect_late_after_a_fault_without_writes_have_not_converged():
     crash = {"kind": "crash-process", "nodes": [0], "at": "5s", "for": "20s"}
     scenario = {"policy": "mysql", "nodes": 3, "workload": {"rate": 3}, "faults": [crash]}
-    row = capray.measure(capray.simulate(scenario, 0))
+    row = capray.measure(capray.simulate(contended(scenario), 0))
     assert 35 * S < row["convergence"] < 41 * S  # The replicas retry 60 s after the crash.
 
 
@@ -26,7 +27,9 @@ def test_a_flapping_partition_converges_from_its_last_heal():
     once = {"shape": "majority", "at": "5s", "for": "10s"}
     flapping = {"shape": "flapping", "period": "10s", "at": "5s", "for": "20s"}
     first, second = (
-        capray.measure(capray.simulate(CASSANDRA | {"faults": [fault], "duration": "50s"}, 0))
+        capray.measure(
+            capray.simulate(contended(CASSANDRA | {"faults": [fault], "duration": "50s"}), 0)
+        )
         for fault in (once, flapping)
     )
     assert first["convergence"] > S
@@ -102,7 +105,10 @@ def test_a_partition_that_never_heals_discards_writes_unless_they_become_sibling
 ):
     change = {"policy": policy, "settings": settings, "duration": "12s"}
     scenario = CASSANDRA | change | {"faults": [{"shape": "isolate", "at": "2s"}]}
-    assert bool(capray.measure(capray.simulate(scenario, 0))["discarded_writes"]) == discards
+    assert (
+        bool(capray.measure(capray.simulate(contended(scenario), 0))["discarded_writes"])
+        == discards
+    )
 
 
 @pytest.mark.parametrize("interval_s", [3, 10])
@@ -111,7 +117,9 @@ def test_the_time_to_converge_of_slow_gossip_does_not_grow_with_the_observation(
     scenario["workload"] = {"total_rate": 24}
     scenario["faults"] = [{"shape": "majority", "at": "5s", "for": "10s"}]
     short, long = (
-        capray.measure(capray.simulate(scenario | {"duration": length}, 1))["convergence"]
+        capray.measure(capray.simulate(contended(scenario | {"duration": length}), 1))[
+            "convergence"
+        ]
         for length in ("45s", "85s")
     )
     assert short == long

@@ -1,6 +1,7 @@
 """Deletes and writes with a TTL are checked as thoroughly as plain writes."""
 
 import pytest
+from support.contention import contended
 from support.expiring_cassandra import EXPECTED_READS, purge_scenario, successful_reads
 
 from capray.addons.play.animation.anomalies import find_trial_anomalies
@@ -148,7 +149,7 @@ def test_a_story_checks_the_keys_that_do_not_expire_and_names_the_others():
         (loaded("cassandra", [CUT]), True, False),
         (loaded("cassandra", [CUT], keys=1), False, False),
         (loaded("cassandra", ttl="1s"), True, False),
-        (from_dict(purge_scenario(is_real=False)), True, True),
+        (contended(purge_scenario(is_real=False)), True, True),
         (loaded("abd", [CUT]), False, False),
         (loaded("redis", [CUT]), False, False),
         (loaded("redis", ttl="1s"), True, True),

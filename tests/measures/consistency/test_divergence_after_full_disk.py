@@ -1,10 +1,10 @@
 """A replica does not keep a write that it could not store because its disk was full."""
 
 import pytest
+from support.contention import contended
 from support.policy_rules import replicas_agree
 
 from capray.measures.measure import measure
-from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import Trial
 
@@ -26,6 +26,6 @@ def test_a_replica_that_restarts_empty_agrees_with_empty_replicas(
 
 def test_replicas_do_not_agree_if_every_final_read_fails() -> None:
     crash = {"kind": "crash-host", "nodes": [0, 1], "at": "1s"}
-    scenario = from_dict({"policy": "abd", "nodes": 3, "duration": "2s", "faults": [crash]})
+    scenario = contended({"policy": "abd", "nodes": 3, "duration": "2s", "faults": [crash]})
     with pytest.raises(AssertionError, match="no final read succeeded"):
         replicas_agree(Trial(scenario, 0))

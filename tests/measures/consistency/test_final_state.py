@@ -1,6 +1,7 @@
 """A count that needs the final state of the replicas is unknown without that state."""
 
 import pytest
+from support.contention import contended
 from support.record_builders import (
     S,
     applied,
@@ -55,7 +56,7 @@ def test_a_write_that_is_yet_to_be_discarded_already_violates_the_limit(duration
     ]
     faults = [{"shape": "0|1,2", "at": "5s", "for": "10s"}]
     scenario = {"policy": "cassandra", "nodes": 3, "workload": {"rate": 0}, "duration": duration}
-    row = measure(simulate(scenario | {"faults": faults, "requests": requests}))
+    row = measure(simulate(contended(scenario | {"faults": faults, "requests": requests})))
     assert parse_constraint("discarded_writes=0").is_violated_by(row)
     limit = parse_constraint("discarded_writes<=1")
     assert ("replicas still differed" in limit.why_unknown(row)) is not has_converged
@@ -65,6 +66,8 @@ def test_a_write_that_is_yet_to_be_discarded_already_violates_the_limit(duration
 
 def test_a_lagging_follower_does_not_put_the_discarded_writes_in_doubt():
     faults = [{"shape": "majority", "at": "4s"}]
-    row = measure(simulate({"policy": "etcd", "nodes": 3, "duration": "8s", "faults": faults}))
+    row = measure(
+        simulate(contended({"policy": "etcd", "nodes": 3, "duration": "8s", "faults": faults}))
+    )
     assert row["divergence_final"] > 0
     assert not parse_constraint("discarded_writes=0").why_unknown(row)

@@ -1,6 +1,7 @@
 """Updates, whose value follows from what was read: lost where nothing checks, refused where it does."""
 
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.measures.measure import measure
@@ -21,7 +22,7 @@ def row(policy, updates="checked", **more):
         "workload": load,
         "faults": [cut],
     }
-    return measure(simulate(from_dict({**scenario, "clients": [{"count": 3}]}), 1))
+    return measure(simulate(contended({**scenario, "clients": [{"count": 3}]}), 1))
 
 
 @pytest.mark.repeats
@@ -67,7 +68,7 @@ def test_redis_loses_the_increments_of_a_primary_that_was_replaced():
     cut = {"shape": "isolate-leader", "at": "4s", "for": "6s"}
     setup = {"policy": "redis", "nodes": 3, "duration": "12s", "settings": settings}
     clients = [{"count": 2}, {"count": 2, "beside": "minority"}]
-    scenario = from_dict({**setup, "clients": clients, "workload": load, "faults": [cut]})
+    scenario = contended({**setup, "clients": clients, "workload": load, "faults": [cut]})
     found = measure(simulate(scenario, 1))
     assert found["lost_updates"] > 50 and found["linearizable"] == "invalid"
 
@@ -78,7 +79,7 @@ def test_kazoo_counter_increments_twice_after_a_lost_response():
     load = {"keys": 500, "increments": True, "read_share": 0.0, "rate": 150, "deadline": "20s"}
     crash = {"kind": "crash-process", "at": "1s", "for": "1s"}
     setup = {"policy": "zookeeper", "nodes": 3, "duration": "3s", "clients": [{"count": 5}]}
-    found = measure(simulate(from_dict({**setup, "workload": load, "faults": [crash]}), 2))
+    found = measure(simulate(contended({**setup, "workload": load, "faults": [crash]}), 2))
     assert found["duplicate_increments"] == 1 and found["linearizable"] == "invalid"
 
 
@@ -93,7 +94,7 @@ def test_per_request_consistency_levels_change_availability_during_a_partition()
     shares = {}
     for name, levels in (("one", {}), ("all", {"ALL": 1.0}), ("mixed", {"ALL": 0.5})):
         load = {"rate": 8, "keys": 1, "levels": levels}
-        scenario = from_dict({**half, "faults": [cut], "workload": load})
+        scenario = contended({**half, "faults": [cut], "workload": load})
         shares[name] = measure(simulate(scenario, 1))["availability_during"]
     assert shares["all"] < 0.1 < shares["mixed"] < shares["one"] - 0.1
 

@@ -5,12 +5,12 @@ import random
 
 import pytest
 from support import set_test_oracle as oracle
+from support.contention import contended
 from support.extended import extended
 
 from capray.measures.measure import measure
 from capray.policies import load
 from capray.record.record import Operation, Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -145,10 +145,10 @@ def run_set_test(policy, settings, nodes, faults, rng, load_s=LOAD_S, rate=2, de
     scenario = {"policy": policy, "settings": settings, "nodes": nodes, "faults": faults} | fields
     scenario |= {"requests": requests, "workload": {"rate": 0}, "duration": f"{READ_S + 5}s"}
     seed = rng.randrange(1000)
-    record = simulate(from_dict(scenario), seed)
+    record = simulate(contended(scenario), seed)
     if policy in RETRIED:
         retry_failed_writes(requests[: len(times)], record.history)
-        record = simulate(from_dict(scenario), seed)
+        record = simulate(contended(scenario), seed)
     return record
 
 

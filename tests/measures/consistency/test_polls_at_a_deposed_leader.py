@@ -1,6 +1,7 @@
 """A final poll that a deposed leader answers says nothing about its successor's records."""
 
 import pytest
+from support.contention import contended
 
 from capray import measure, simulate
 from capray.scenario.workload import LEADER
@@ -18,7 +19,7 @@ def test_only_the_records_of_the_deposed_leader_can_be_lost(acks, lost):
         {"at": f"{second}s", "node": LEADER, "f": "append", "key": "k0", "value": second}
         for second in (1, 5, 22)
     ]
-    record = simulate(scenario, 1)
+    record = simulate(contended(scenario), 1)
     [deposed] = min(record.faults[0].groups, key=len)
     record.history = [op for op in record.history if not op.final or op.node == deposed]
     *_, last_append, poll = record.history

@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 from support import set_test_oracle as oracle
+from support.contention import contended
 from support.record_builders import S, applied, applied_everywhere, read, record, write
 
 from capray.addons.play.animation.anomalies import find_trial_anomalies
@@ -124,7 +125,7 @@ def test_stale_by_column_names_the_method_that_detected_stale_reads() -> None:
 def test_counter_read_that_misses_an_increment_is_stale() -> None:
     scenario = {"policy": "crdt", "settings": {"type": "g-counter"}, "nodes": 3}
     faults = [{"shape": "0|1,2", "at": "1s", "for": "5s"}]
-    row = measure(simulate(from_dict({**scenario, "faults": faults, "duration": "8s"}), 1))
+    row = measure(simulate(contended({**scenario, "faults": faults, "duration": "8s"}), 1))
     assert row["stale_by"] == "replacement"
     assert (
         row["stale_read_fraction_during_minority"]
@@ -158,7 +159,7 @@ def test_reading_an_unacknowledged_minority_write_is_stale_by_write_order() -> N
         {"at": at, "node": node, "f": f, "key": "price", "value": value}
         for at, node, f, value in REQUESTS
     ]
-    found = simulate(from_dict({**IN_VAIN, "requests": asked}))
+    found = simulate(contended({**IN_VAIN, "requests": asked}))
     reads = [op.result for op in found.history if op.f == "read" and not op.final]
     assert reads == [8, 8, 9]
     row = measure(found)

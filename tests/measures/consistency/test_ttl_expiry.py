@@ -1,10 +1,10 @@
 """Keys that end: histories written by hand, and each store under a clock that is set."""
 
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.record.record import Operation
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -42,7 +42,7 @@ def row(policy, node, offset, settings=None):
     fault = {"kind": "skew", "nodes": [node], "at": "6s", "offset": offset}
     clients = [{"count": 3, "settings": settings or {}}]
     setup = {"policy": policy, "nodes": 3, "duration": "20s", "clients": clients}
-    found = measure(simulate(from_dict({**setup, "workload": load, "faults": [fault]}), 1))
+    found = measure(simulate(contended({**setup, "workload": load, "faults": [fault]}), 1))
     return found["ttl_expired_early_us"] or 0, found["ttl_expired_late_us"] or 0
 
 

@@ -1,6 +1,7 @@
 """Keys that no request touches are measured once, and still count in the divergence."""
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.measures.inputs import replica_version_intervals
@@ -21,7 +22,7 @@ def test_the_metrics_equal_those_of_measuring_every_key(
     ):  # Idle keys are grouped by their replicas, and one token gives 5 groups.
         scenario["settings"] = {"num_tokens": 1}
     load = {"workload": {"rate": 4, "keys": 500}, "final_reads": False}
-    record = capray.simulate(scenario | load, seed=1)
+    record = capray.simulate(contended(scenario | load), seed=1)
     keys = build_key_versions(record) or {}
     assert len(keys) <= len({op.key for op in record.history}) + 5
     assert sum(holdings.key_count for holdings in keys.values()) == 500

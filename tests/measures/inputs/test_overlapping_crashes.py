@@ -1,5 +1,7 @@
 """Crashes of one node that overlap end as one restart, after which it holds what it announces."""
 
+from support.contention import contended
+
 from capray.measures.measure import measure
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
@@ -12,7 +14,7 @@ def test_replica_does_not_count_as_diverged_after_overlapping_crashes() -> None:
     ]
     load = {"rate": 20, "keys": 40}
     trial = {"policy": "abd", "nodes": 3, "duration": "4s", "workload": load, "faults": crashes}
-    assert measure(simulate(trial, 1))["divergence_final"] == 0
+    assert measure(simulate(contended(trial), 1))["divergence_final"] == 0
 
 
 def test_write_lost_in_the_first_of_two_overlapping_crashes_stays_lost() -> None:

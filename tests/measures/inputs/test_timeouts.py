@@ -4,6 +4,7 @@ from collections import defaultdict
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 from support.operations import operation
 
 import capray
@@ -12,7 +13,6 @@ from capray.measures.inputs.timeouts import has_timed_out
 from capray.measures.story_expectations import classify_response
 from capray.replica import Replica
 from capray.replica.validation import find_policy_problem
-from capray.scenario.scenario import from_dict
 from capray.simulation.windowed import simulate_in_windows
 
 MS = 1000
@@ -45,7 +45,7 @@ def classify_errors(record):
 def simulate(policy, *faults, deadline="1s", **fields):
     workload = {"rate": 8, "deadline": deadline}
     scenario = {"policy": policy, "nodes": 3, "duration": "7s", "workload": workload}
-    return capray.simulate(scenario | {"faults": list(faults)} | fields, seed=0)
+    return capray.simulate(contended(scenario | {"faults": list(faults)} | fields), seed=0)
 
 
 def test_only_the_declaration_decides_whether_a_request_timed_out():
@@ -63,7 +63,7 @@ def test_a_cluster_and_its_story_text_follow_the_declaration():
 
 
 def test_the_declarations_survive_the_encoding_between_actors():
-    scenario = from_dict({"policy": Refuser, "nodes": 2, "duration": "1s"})
+    scenario = contended({"policy": Refuser, "nodes": 2, "duration": "1s"})
     timeouts = simulate_in_windows(scenario, 0).timeouts
     assert timeouts
     assert timeouts == capray.simulate(scenario, 0).timeouts

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.contention import contended
 from support.ring_placement import (
     ALL_REQUESTS,
     PARTITION_SIDES,
@@ -27,7 +28,6 @@ from capray.measures.service.availability_bound import (
     reachable_nodes,
 )
 from capray.record.record import FaultWindow, Operation
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 
@@ -133,7 +133,7 @@ def test_single_server_is_available_only_on_its_own_side() -> None:
 @pytest.mark.parametrize("shape", ["majority", "bridge", "0|1,2|3,4"])
 def test_simulated_availability_never_exceeds_the_bound(level: str, shape: str) -> None:
     settings = {"replication_factor": 3, "read_consistency": level, "write_consistency": level}
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "cassandra",
             "nodes": 5,

@@ -1,6 +1,7 @@
 """How long the clients of each region wait, from histories written by hand and a trial."""
 
 import pytest
+from support.contention import contended
 from support.operations import operation
 
 from capray.commands.terminal.run_output.trial_summary import by_region
@@ -60,7 +61,9 @@ def test_a_region_without_a_node_has_no_columns():
 
 @pytest.mark.parametrize("link", ["lan", "wan-3dc"])
 def test_trial_has_regional_latency_columns_only_if_its_network_has_regions(link):
-    record = simulate({"policy": "etcd", "nodes": 3, "link": link, "duration": "4s"}, seed=1)
+    record = simulate(
+        contended({"policy": "etcd", "nodes": 3, "link": link, "duration": "4s"}), seed=1
+    )
     found = measure(record)
     names = [region for region, _ in by_region(found, record.regions)]
     assert names == ([] if link == "lan" else ["virginia", "oregon", "ireland"])

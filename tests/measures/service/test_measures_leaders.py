@@ -4,6 +4,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.commands.reproduce import row_differences
 from capray.measures.inputs.phases import FaultTimeline
@@ -11,7 +12,6 @@ from capray.measures.measure import measure
 from capray.measures.service.leaders import leaderless_spans, measure_leaders
 from capray.record.record import FaultWindow, MemberEvent, Record
 from capray.scenario.partition_shapes import resolve
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 from capray.sweep.results import digest
@@ -110,7 +110,7 @@ def test_leader_based_policies_report_leader_changes_and_leaderless_time(policy:
     raw = {"policy": policy, "faults": [{"shape": "leader-minority", "at": "10s", "for": "25s"}]}
     settings = {"down_after": "5s"} if policy == "redis" else {}
     more = {"duration": "45s", "workload": {"rate": 1}, "settings": settings}
-    scenario = from_dict({**raw, **more})
+    scenario = contended({**raw, **more})
     record = simulate(scenario, 1)
     row = measure(record)
     elects = policy != "rdbms"
@@ -123,7 +123,7 @@ def test_leader_based_policies_report_leader_changes_and_leaderless_time(policy:
 
 
 def test_leader_metrics_are_null_for_a_leaderless_policy() -> None:
-    row = measure(simulate(from_dict({"policy": "abd", "duration": "3s"}), 0))
+    row = measure(simulate(contended({"policy": "abd", "duration": "3s"}), 0))
     assert row["leader_changes"] is None and row["no_leader_us"] is None
 
 
@@ -158,4 +158,4 @@ def test_a_record_names_the_voters_of_a_database_with_other_members(
 ) -> None:
     settings = {"voters": 3} if policy == "zookeeper" else {}
     scenario = {"policy": policy, "nodes": 9, "settings": settings, "duration": "1s"}
-    assert simulate(from_dict(scenario), 0).voters == tuple(range(count))
+    assert simulate(contended(scenario), 0).voters == tuple(range(count))

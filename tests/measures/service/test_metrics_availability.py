@@ -4,6 +4,7 @@ out by hand (times in milliseconds)."""
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.history_metrics import availability_of_nodes
 from support.operations import operation
 from support.record_builders import measure_history
@@ -12,7 +13,6 @@ from capray.measures.inputs.phases import FaultTimeline, metric_column_name, sid
 from capray.measures.measure import measure
 from capray.measures.service.availability import quantile
 from capray.record.record import FaultWindow, Operation, Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 MS = 1_000
@@ -480,7 +480,7 @@ def test_a_healthy_etcd_with_a_long_election_timeout_is_available() -> None:
     slow = {"heartbeat_interval": "500ms", "election_timeout": "7500ms"}
     link = {"floor": "50ms", "latency": {"shape": "exponential", "mean": "1ms"}}
     trial = {"policy": "etcd", "nodes": 3, "duration": "10s", "link": link, "settings": slow}
-    row = measure(simulate(from_dict(trial), seed=1))
+    row = measure(simulate(contended(trial), seed=1))
     assert row["availability"] == 1.0 and 2_500_000 < row["boot_write_us"] < 4_000_000
 
 

@@ -1,6 +1,7 @@
 """The write outage under several faults, with shards, and when it never ends."""
 
 import pytest
+from support.contention import contended
 from support.record_builders import measure_history
 
 from capray import measure, simulate
@@ -14,7 +15,9 @@ REDIS = {"policy": "redis", "nodes": 3, "settings": {"down_after": "8s"}, "durat
 
 
 def trial(scenario, *faults):
-    return measure(simulate({"workload": {"rate": 3}, **scenario, "faults": list(faults)}))
+    return measure(
+        simulate(contended({"workload": {"rate": 3}, **scenario, "faults": list(faults)}))
+    )
 
 
 def writes(node, seconds, outcome="ok", key="x", f="write", wait_s=0):

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from support import group_outage_oracle as oracle
+from support.contention import contended
 
 from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
@@ -12,7 +13,6 @@ from capray.measures.corrections import CORRECTIONS
 from capray.measures.readings import read
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
-from capray.scenario.scenario import from_dict
 from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 
 S = 1_000_000
@@ -85,7 +85,7 @@ def test_a_group_of_three_has_the_outage_of_its_worst_member():
     raw = {"policy": "abd", "nodes": 3, "duration": "14s", "workload": {"rate": 4}}
     raw["faults"] = [{"shape": "0|1,2", "at": "1s", "for": "12s"}]
     raw["clients"] = [{"count": 3, "settings": {"sticky": True}}]
-    record = simulate(raw)
+    record = simulate(contended(raw))
     requests = oracle.counted_requests(record, "write")
     lower, upper = zip(
         *(
@@ -113,7 +113,7 @@ def test_separated_clients_count_if_nobody_else_sends_requests():
     ],
 )
 def test_the_corrections_of_outages_concern_only_members_and_separated_clients(clients, applies):
-    scenario = from_dict({"policy": "abd", "clients": clients, "faults": [{"at": "1s"}]})
+    scenario = contended({"policy": "abd", "clients": clients, "faults": [{"at": "1s"}]})
     latest = [it for it in CORRECTIONS if it.revision == 9 and "write_outage" in it.metrics]
     assert any(it.applies(scenario) for it in latest) is applies
 
@@ -124,7 +124,7 @@ def test_the_suggested_rate_settles_a_limit(seed):
     def measure_at(rate):
         raw = {"policy": "etcd", "nodes": 3, "clients": [{"count": 8, "rate": rate}]}
         raw["faults"] = [{"kind": "crash-process", "nodes": [0, 1], "at": "2s", "for": "6s"}]
-        return measure(simulate(raw | {"duration": "60s"}, seed))
+        return measure(simulate(contended(raw | {"duration": "60s"}), seed))
 
     limit, sparse = parse_constraint("write_outage<=15s"), measure_at(0.4)
     assert limit.why_unknown(sparse)
@@ -191,7 +191,9 @@ def test_an_idle_shard_recovers_with_its_group_but_a_failing_shard_does_not(fail
 def test_writes_that_an_isolated_primary_may_have_lost_confirm_no_limit():
     scenario = {"policy": "redis", "nodes": 3, "clients": [{}], "duration": "20s"}
     scenario |= {"settings": {"down_after": "3s"}, "workload": {"rate": 9, "ttl": "2s"}}
-    record = simulate(scenario | {"faults": [{"shape": "0|1,2", "at": "2s", "for": "12s"}]})
+    record = simulate(
+        contended(scenario | {"faults": [{"shape": "0|1,2", "at": "2s", "for": "12s"}]})
+    )
     lower_s, upper_s = bounds(record)
     assert lower_s < 3 < upper_s
     assert not suggest_rate(measure(record), "write_outage_us", 3 * S)
@@ -204,9 +206,9 @@ def test_cassandras_driver_fails_over_to_the_remote_hosts_that_it_discovered(rem
     raw = {"policy": "cassandra", "nodes": 4, "settings": settings, "duration": "10s"}
     raw["clients"] = [{"knows": [0, 2], "settings": {"used_hosts_per_remote_dc": remote_hosts}}]
     raw["faults"] = [{"kind": "crash-process", "nodes": [0, 2], "at": "2s"}]
-    assert round(measure(simulate(raw))["availability_during_write"], 1) == remote_hosts
+    assert round(measure(simulate(contended(raw)))["availability_during_write"], 1) == remote_hosts
     [correction] = [it for it in MODEL_CORRECTIONS if "remote hosts" in it.rule]
-    assert correction.applies(from_dict(raw)) is bool(remote_hosts)
+    assert correction.applies(contended(raw)) is bool(remote_hosts)
 
 
 def test_a_trial_without_named_clients_has_no_lower_bound():
@@ -216,7 +218,7 @@ def test_a_trial_without_named_clients_has_no_lower_bound():
         "duration": "2s",
         "faults": [{"shape": "0|1,2", "at": "1s"}],
     }
-    assert "outage_lower_bound_write" not in measure(simulate(raw))
+    assert "outage_lower_bound_write" not in measure(simulate(contended(raw)))
 
 
 @pytest.mark.parametrize(
@@ -224,7 +226,7 @@ def test_a_trial_without_named_clients_has_no_lower_bound():
     [("g-counter", True), ("pn-counter", True), ("or-set", True), ("mv-register", False)],
 )
 def test_the_correction_of_sessions_asks_whether_the_policy_merges_writes(kind, merges):
-    scenario = from_dict(
+    scenario = contended(
         {"policy": "crdt", "nodes": 3, "settings": {"type": kind}, "clients": [{}]}
     )
     [correction] = [it for it in CORRECTIONS if "client_monotonic_reads" in it.metrics]
@@ -237,4 +239,4 @@ def test_a_redis_client_can_time_out_at_a_primary_that_it_did_not_know():
     raw["clients"] = [{"knows": [1], "settings": {"socket_timeout": "200ms"}}]
     raw["faults"] = [{"kind": "crash-host", "nodes": [0], "at": "1s"}]
     raw["requests"] = [{"at": "2s", "node": 3, "f": "write", "key": "k0", "value": 1}]
-    assert measure(simulate(raw))["availability_during"] == 0
+    assert measure(simulate(contended(raw)))["availability_during"] == 0

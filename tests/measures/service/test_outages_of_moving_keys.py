@@ -4,6 +4,7 @@ from collections import defaultdict
 from itertools import groupby, pairwise
 
 import pytest
+from support.contention import contended
 
 from capray.measures.corrections import CORRECTIONS
 from capray.measures.measure import measure
@@ -62,7 +63,7 @@ def bounds_by_key_us(record, is_counted=lambda op: op.node in (0, 2), shortest=1
 @pytest.mark.parametrize("seed", [0, 1])
 @pytest.mark.parametrize("name", SCHEDULES)
 def test_the_write_outage_agrees_with_a_count_for_each_key(name, seed):
-    record = simulate({**RING, **SCHEDULES[name]}, seed)
+    record = simulate(contended({**RING, **SCHEDULES[name]}), seed)
     least_us, most_us = bounds_by_key_us(record)
     row = measure(record)
     assert least_us > 20_000_000
@@ -94,7 +95,7 @@ def test_no_policy_or_client_hides_the_outage_of_a_key(policy, fields, kind):
     scenario = {"policy": policy, "nodes": 3, "duration": "24s", "final_reads": False, **fields}
     scenario["faults"] = [{"kind": kind, "at": "6s", "for": "14s", **target}]
     scenario["workload"] = {"rate": 4, "keys": 6, "read_share": 0, **fields.get("workload", {})}
-    record = simulate(scenario, 0)
+    record = simulate(contended(scenario), 0)
     # A client that takes turns among the servers has short series of failures by chance.
     least_us, most_us = bounds_by_key_us(
         record,
@@ -109,7 +110,7 @@ def test_idle_keys_of_a_driver_have_no_outage():
     load = {"rate": 5, "keys": 30, "key_distribution": "zipfian", "zipf_exponent": 4}
     scenario = {**RING, "nodes": 3, "workload": {**load, "read_share": 0}, "clients": [{}]}
     record = simulate(
-        {**scenario, "faults": [fault("crash-process", [0], 2)], "duration": "20s"}, 0
+        contended({**scenario, "faults": [fault("crash-process", [0], 2)], "duration": "20s"}), 0
     )
     assert bounds_by_key_us(record, lambda op: True)[1] > 10_000_000
     assert measure(record)["write_outage_us"] < 2_000_000

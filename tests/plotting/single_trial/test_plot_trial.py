@@ -3,6 +3,7 @@ one was lost."""
 
 import pytest
 from msgspec.structs import replace
+from support.contention import contended
 from support.operations import operation
 
 from capray.errors import InputError
@@ -112,7 +113,7 @@ def test_the_timeline_draws_each_operation_by_node_and_outcome(
 def test_the_timeline_draws_divergence_only_where_versions_are_known(record: Record) -> None:
     assert not any(trace.name == "divergence" for trace in timeline(record).data)
     real = simulate(
-        from_dict(
+        contended(
             {
                 "policy": "cassandra",
                 "nodes": 3,
@@ -167,7 +168,7 @@ def test_a_time_window_without_traced_messages_is_rejected(record: Record) -> No
 def test_a_sparse_spacetime_diagram_stays_within_the_traced_window() -> None:
     raw = {"policy": "write-all", "nodes": 2, "faults": [{"shape": "0|1", "at": "5s", "for": "9s"}]}
     traced = (4_700_000, 5_900_000)
-    drawn = spacetime(simulate(from_dict({**raw, "trace_us": traced}), 0))
+    drawn = spacetime(simulate(contended({**raw, "trace_us": traced}), 0))
     start = 1e6 * float(drawn.layout.xaxis.title.text.split()[2])
     length = 1000 * drawn.layout.xaxis.range[1]
     assert traced[0] - 30_000 <= start < start + length <= traced[1] + 30_000

@@ -4,6 +4,7 @@ looks."""
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.policies.cassandra.messages import Mutation, Prepare, Promise
 from capray.policies.cassandra.replica import Cassandra
@@ -11,7 +12,6 @@ from capray.policies.cassandra.settings import CassandraSettings
 from capray.record.record import Record
 from capray.replica import SEND
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -83,7 +83,7 @@ def skewed(offset: str, **settings: Any) -> Record:
         "workload": {"rate": 60},
         "faults": [skew],
     }
-    return simulate(from_dict(scenario), 4)
+    return simulate(contended(scenario), 4)
 
 
 @pytest.mark.repeats

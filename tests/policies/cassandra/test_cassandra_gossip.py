@@ -5,6 +5,7 @@ import math
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.contention import contended
 
 from capray.policies.cassandra.gossip import SAMPLES, ArrivalWindow, Echo, Gossiper, GossipSyn
 from capray.policies.cassandra.messages import MutationAck
@@ -13,7 +14,6 @@ from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica import CONNECT, SEND, SET_TIMER
 from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -251,5 +251,5 @@ def test_the_failure_detector_skips_needless_checks_without_marking_any_peer_dow
     monkeypatch.setattr(Gossiper, "_judge", judge_and_look)
     cut = {"shape": "majority", "at": "8s", "for": "35s"}
     given = {"nodes": 9, "duration": "50s", "quiet": 0, "faults": [cut], "workload": {"rate": 1}}
-    simulate(from_dict({"policy": "cassandra", **given}), 2)
+    simulate(contended({"policy": "cassandra", **given}), 2)
     assert not late and 0 < len(looks) < 9 * 8 * 50 // 3

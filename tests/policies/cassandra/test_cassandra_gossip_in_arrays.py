@@ -5,11 +5,11 @@ import random
 
 import numpy as np
 import pytest
+from support.contention import contended
 
 from capray.policies.cassandra import gossip_in_arrays
 from capray.policies.cassandra.gossip import SAMPLES, ArrivalWindow, Gossiper
 from capray.policies.cassandra.gossip_in_arrays import ArrayGossiper, ArrivalTable, choose_gossiper
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 from capray.simulation.windowed import simulate_in_windows
 
@@ -38,7 +38,7 @@ def random_scenario(seed):
     settings = {"phi_convict_threshold": 5, "ring_delay": "3s"}
     cluster = {"policy": "cassandra", "settings": settings, "nodes": nodes}
     load = {"workload": {"rate": 0.3}, "duration": "60s", "trace_us": [0, 60_000_000]}
-    return from_dict({**cluster, **load, "faults": faults})
+    return contended({**cluster, **load, "faults": faults})
 
 
 def contents(window):

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from support.contention import contended
 
 from capray.addons.searching.generate import build_search_space
 from capray.policies.cassandra.profile import Profile
@@ -14,7 +15,6 @@ from capray.policies.cassandra.settings import CassandraSettings
 from capray.policies.cassandra.topology import JOINING, LEAVING, LEFT, NORMAL, Topology
 from capray.record.record import Record
 from capray.replica import Request, Stream
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
@@ -31,7 +31,7 @@ def trial(nodes: int, duration: str, *faults: dict[str, Any], **given: Any) -> R
         "ring_delay": "5s",
         **level,
     }
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "cassandra",
             "nodes": nodes,
@@ -192,7 +192,7 @@ def test_a_replaced_node_gets_a_free_ring_position_when_rejoining() -> None:
 def test_a_membership_change_is_identical_with_and_without_lookahead_windows() -> None:
     adding = {"kind": "add", "nodes": [3], "at": "1s"}
     raw = {"policy": "cassandra", "nodes": 4, "faults": [adding], "duration": "8s"}
-    scenario = from_dict({**raw, "settings": {"ring_delay": "2s"}, "quiet": "1s"})
+    scenario = contended({**raw, "settings": {"ring_delay": "2s"}, "quiet": "1s"})
     one, other = simulate(scenario, 2), simulate_in_windows(scenario, 2)
     assert one.digest() == other.digest() and one.members == other.members
 

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 from support.command_line import run_cli
+from support.contention import contended
 
 from capray import simulate
 from capray.explaining.trial.fault_caveats import describe_lasting_effects
 from capray.policies.cassandra.missed_writes import find_missed_writes, needs_repair
-from capray.scenario.scenario import from_dict
 
 OUTAGE = {"kind": "stop", "nodes": [2], "at": "2s", "for": "40s"}
 COORDINATOR_CRASH = {"kind": "crash-host", "nodes": [0], "at": "30s", "for": "1s"}
@@ -28,7 +28,7 @@ CLUSTER = {"policy": "cassandra", "nodes": 3, "workload": {"rate": 1, "keys": 1}
     ],
 )
 def test_one_key_suffices_to_name_the_cause(fields: dict[str, Any], opening: str) -> None:
-    scenario = from_dict({**CLUSTER, "faults": [OUTAGE], **fields})
+    scenario = contended({**CLUSTER, "faults": [OUTAGE], **fields})
     note = "".join(describe_lasting_effects(scenario, simulate(scenario, seed=0)))
     assert note.startswith(opening)
     assert ("nodetool repair" in note) == bool(opening)
@@ -39,7 +39,9 @@ def test_only_the_writes_after_the_window_are_missed() -> None:
         {"at": f"{s}s", "node": 0, "f": "write", "key": "k0", "value": s} for s in (8, 30, 90)
     ]
     trial = {**CLUSTER, "workload": {"rate": 0}, "requests": writes, "duration": "100s"}
-    record = simulate({**trial, "faults": [OUTAGE], "settings": {"max_hint_window": "10s"}}, seed=0)
+    record = simulate(
+        contended({**trial, "faults": [OUTAGE], "settings": {"max_hint_window": "10s"}}), seed=0
+    )
     assert find_missed_writes(record) == [(30_000_000, {2})]
 
 
@@ -61,7 +63,7 @@ def test_no_repair_is_advised_once_a_scheduled_one_has_run(interval, is_needed, 
         "faults": [{"shape": "majority", "at": "2s", "for": "30s"}],
         "duration": "60s",
     }
-    scenario = from_dict(CLUSTER | fields)
+    scenario = contended(CLUSTER | fields)
     record = simulate(scenario, seed=0)
     assert find_missed_writes(record)  # A repair copies only the newest value of each key.
     assert needs_repair(scenario.policy_settings, record) == is_needed

@@ -1,6 +1,7 @@
 """A single request can name every consistency level that Cassandra accepts for its operation."""
 
 import pytest
+from support.contention import contended
 
 import capray
 
@@ -20,7 +21,7 @@ def outcomes(settings, *requests):
             for at, (f, level) in enumerate(requests)
         ],
     }
-    return [operation.type for operation in capray.simulate(scenario).history]
+    return [operation.type for operation in capray.simulate(contended(scenario)).history]
 
 
 def test_a_hint_is_enough_only_at_any():
@@ -41,6 +42,6 @@ def test_a_read_cannot_use_any():
 def test_only_a_workload_without_reads_can_use_any():
     scenario = {"policy": "cassandra", "nodes": 2, "duration": "1s"}
     levels = {"levels": {"ANY": 1}}
-    assert capray.simulate(scenario | {"workload": levels | {"read_share": 0}}).history
+    assert capray.simulate(contended(scenario | {"workload": levels | {"read_share": 0}})).history
     with pytest.raises(capray.InputError, match="levels: 'ANY' is not accepted"):
         capray.simulate(scenario | {"workload": levels})

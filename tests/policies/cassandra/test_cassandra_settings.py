@@ -4,13 +4,13 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.commands.policies import settings_table
 from capray.errors import InputWarning
 from capray.measures.measure import measure
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 
@@ -50,7 +50,7 @@ def test_data_centres_default_to_network_regions_so_local_quorum_avoids_wan_late
     spans: dict[Any, bool] = {}
     for centres in (None, 1):
         given = settings if centres is None else {**settings, "datacenters": centres}
-        scenario = from_dict(
+        scenario = contended(
             {
                 "policy": "cassandra",
                 "nodes": 9,
@@ -80,7 +80,7 @@ def test_data_centres_default_to_network_regions_so_local_quorum_avoids_wan_late
 def test_the_data_centre_count_follows_network_regions_only_for_network_topology(
     strategy: str, link: str, centres: int
 ) -> None:
-    found = from_dict({"policy": "cassandra", "link": link, "settings": {"strategy": strategy}})
+    found = contended({"policy": "cassandra", "link": link, "settings": {"strategy": strategy}})
     assert getattr(found.policy_settings, "datacenters") == centres  # noqa: B009
 
 
@@ -147,7 +147,7 @@ def test_required_replicas_follow_the_replication_factor_even_above_the_node_cou
     raw = {"policy": "cassandra", "nodes": 3, "settings": settings, "duration": "4s"}
     cut = {"shape": "0,1|2", "at": "2s", "for": "2s"}
     with pytest.warns(InputWarning, match="exceeds the number of nodes") as notes:
-        scenario = from_dict({**raw, "workload": {"rate": 3}, "faults": [cut], "quiet": "0s"})
+        scenario = contended({**raw, "workload": {"rate": 3}, "faults": [cut], "quiet": "0s"})
     assert ("UNAVAILABLE" in str(notes[0].message)) == (not healthy)
     assert sorted(scenario.placement("k0")) == [0, 1, 2]
     row = measure(simulate(scenario))

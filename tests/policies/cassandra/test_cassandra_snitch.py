@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import convert
+from support.contention import contended
 
 from capray.policies.cassandra.coordinator.snitch import (
     OFFSETS,
@@ -16,7 +17,6 @@ from capray.policies.cassandra.coordinator.snitch import (
 from capray.policies.cassandra.replica import Cassandra
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -263,7 +263,7 @@ def test_fast_coordinators_send_reads_across_a_partition_despite_a_local_replica
         scenario = {"policy": "cassandra", "settings": settings, "faults": [cut], "duration": "10s"}
         reads = [
             op
-            for op in simulate(from_dict(scenario), 1).history
+            for op in simulate(contended(scenario), 1).history
             if op.f == "read" and 5 * S <= op.invoke < 9 * S
         ]
         answered[latency] = sum(op.type == "ok" for op in reads) / len(reads)

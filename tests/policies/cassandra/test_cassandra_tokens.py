@@ -5,6 +5,7 @@ from math import comb
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.steady_writes import run
 
 from capray import InputError, Scenario
@@ -12,14 +13,13 @@ from capray.addons.databases.cassandra.real_server import Cassandra as RealServe
 from capray.policies.cassandra.settings import CassandraSettings
 from capray.policies.common import ring
 from capray.policies.profiles import profile_of
-from capray.scenario.scenario import from_dict
 
 KEYS = [f"k{number}" for number in range(1000)]
 
 
 def cluster(nodes: int, zones: int = 0, **settings: Any) -> Scenario:
     settings = {"num_tokens": 16, **settings}
-    return from_dict({"policy": "cassandra", "nodes": nodes, "zones": zones, "settings": settings})
+    return contended({"policy": "cassandra", "nodes": nodes, "zones": zones, "settings": settings})
 
 
 def test_virtual_nodes_spread_three_distinct_replicas_like_a_random_choice() -> None:

@@ -8,6 +8,7 @@ k3 on 3 4 0, k4 on 4 0 1.
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.policies.cassandra.hints import Hints
@@ -650,6 +651,6 @@ def test_unsynced_writes_lost_in_a_power_failure_are_counted_in_lost_writes() ->
             "read_consistency": "QUORUM",
             "write_consistency": "QUORUM",
         }
-        row = measure(simulate(from_dict({**base, "settings": settings}), 0))
+        row = measure(simulate(contended({**base, "settings": settings}), 0))
         lost[sync] = row["lost_writes"]
     assert lost["batch"] == 0 and lost["periodic"] > 20

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.policies.cassandra.client_library import CassandraDriver, DriverSettings
@@ -15,7 +16,6 @@ from capray.policies.clients.messages import Answer, Call
 from capray.replica.messages import Request
 from capray.replica.random_streams import Stream
 from capray.replica.replica import CLOSE, CONNECT, REPLY, SEND
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -148,7 +148,7 @@ def test_idle_connection_is_closed_if_its_heartbeat_gets_no_response() -> None:
 def trial(fault: dict[str, Any], seed: int, **more: Any) -> Any:
     """What four clients outside of the fault got, at ONE."""
     scenario = {"policy": "cassandra", "nodes": 3, "clients": [{"count": 4}], "faults": [fault]}
-    return measure(simulate(from_dict({**scenario, **more}), seed))
+    return measure(simulate(contended({**scenario, **more}), seed))
 
 
 @pytest.mark.repeats

@@ -4,11 +4,11 @@ for."""
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.policies.clients.libpq import NOT_DONE, Libpq
 from capray.policies.common.sql_driver import READ_ONLY, REFUSED
 from capray.record.record import Operation
-from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
@@ -26,7 +26,7 @@ def writes(policy: str, fault: dict[str, Any], client: dict[str, Any], **setting
         "clients": [client],
         "faults": [fault],
     }
-    history = simulate(from_dict(story), 1).history
+    history = simulate(contended(story), 1).history
     return sorted((op for op in history if not op.final), key=lambda op: op.invoke)
 
 

@@ -3,10 +3,10 @@
 from itertools import pairwise
 
 import pytest
+from support.contention import contended
 
 from capray.addons.builtin_studies.policy_presets import AS_MEASURED
 from capray.measures.measure import measure
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 CUT = {"shape": "leader-minority", "at": "5s", "for": "10s"}
@@ -18,7 +18,7 @@ def trial(policy, fault, seed=1, duration="16s", **more):
     clients = [{"name": "out", "count": 5}, {"name": "near", "beside": "minority", "count": 5}]
     scenario = {"policy": policy, "nodes": 5, "clients": clients, "faults": [fault]}
     usual = {"duration": duration, "quiet": "0s", "workload": {"rate": 5}}
-    return simulate(from_dict({**usual, **scenario, **more}), seed)
+    return simulate(contended({**usual, **scenario, **more}), seed)
 
 
 def row(*given, **more):
@@ -59,7 +59,7 @@ def test_kazoo_reconnect_times_cluster_in_steps_because_servers_are_tried_in_tur
     # election, so that each dials the dead machine before there is a new leader
     clients = [{"count": 10}]
     setup = {"policy": "zookeeper", "nodes": 5, "duration": "45s", "workload": BLOCKING}
-    record = simulate(from_dict({**setup, "clients": clients, "faults": [UNPLUGGED]}), 1)
+    record = simulate(contended({**setup, "clients": clients, "faults": [UNPLUGGED]}), 1)
     for client in range(10):
         ours = [op for op in record.history if op.session == client and op.type == "ok"]
         answers = sorted(op.complete for op in ours)

@@ -4,9 +4,9 @@ costs. redis/sentinel.py, redis/client.py, redis/connection.py of the versions n
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -16,7 +16,7 @@ DIES = {"kind": "crash-host", "nodes": [0], "at": "10s"}
 def trial(faults: list[Any], *, seconds: int = 60, nodes: int = 3, **more: Any) -> Record:
     settings = {"settings": {"down_after": "3s"}, "workload": {"rate": 4}}
     scenario = {"policy": "redis", "nodes": nodes, "duration": f"{seconds}s", **settings, **more}
-    return simulate(from_dict({**scenario, "faults": faults}), seed=3)
+    return simulate(contended({**scenario, "faults": faults}), seed=3)
 
 
 def clients(count: int, **settings: Any) -> dict[str, Any]:

@@ -3,9 +3,9 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.record.record import Operation
-from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
 
@@ -51,7 +51,7 @@ def test_conditional_write_at_an_isolated_zookeeper_leader_is_indeterminate() ->
 def test_etcd_client_retries_a_rejected_read_at_the_next_member() -> None:
     """clientv3, isSafeRetryImmutableRPC: "immutable requests (e.g. Get) should be retried unless
     it's an obvious server-side error"; "request timed out" and "leader changed" are Unavailable."""
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "etcd",
             "nodes": 3,
@@ -74,7 +74,7 @@ def test_nginx_ignores_fail_timeout_for_a_single_upstream_server(
 ) -> None:
     """ngx_http_upstream_get_round_robin_peer: a group of one server (`peers->single`) has no
     fail_timeout."""
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "abd",
             "nodes": 5,
@@ -94,7 +94,7 @@ def test_nginx_ignores_fail_timeout_for_a_single_upstream_server(
 def test_kazoo_reconnect_backoff_grows_beyond_a_minute() -> None:
     """kazoo/client.py, _RETRY_COMPAT_DEFAULTS: max_delay 3,600 s; 60 s is KazooRetry's own default,
     which the client does not use."""
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "zookeeper",
             "nodes": 3,

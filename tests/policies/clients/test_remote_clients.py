@@ -1,6 +1,7 @@
 """Clients on machines of their own: where they stand, whom they reach, what the history says."""
 
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.scenario.partition_shapes import resolve
@@ -57,7 +58,7 @@ def test_outside_clients_succeed_during_a_partition_and_minority_side_clients_fa
 @pytest.mark.repeats
 @pytest.mark.parametrize("policy", ["abd", "cassandra", "etcd", "redis", "zookeeper"])
 def test_remote_clients_give_the_same_digest_with_lookahead_windows(policy):
-    scenario = from_dict(trial(policy, workload={"rate": 5}))
+    scenario = contended(trial(policy, workload={"rate": 5}))
     assert simulate(scenario, 3).digest() == simulate_in_windows(scenario, 3).digest()
 
 

@@ -1,6 +1,7 @@
 """The rules of CloudNativePG 1.30. Each expected time follows from the operator's constants."""
 
 import pytest
+from support.contention import contended
 
 from capray import measure, simulate
 from capray.errors import InputError
@@ -26,7 +27,7 @@ class Run:
             "duration": f"{AT + seconds}s",
             "workload": {"rate": 1, "read_share": 0.0, "arrivals": "even"},
         }
-        self.record = simulate(scenario, seed=seed)
+        self.record = simulate(contended(scenario), seed=seed)
         self.metrics = measure(self.record)
         self.outage = self.metrics["write_outage_us"] / 1e6
 
@@ -242,12 +243,14 @@ def test_clients_of_the_service_do_not_delay_the_stop_of_a_standby():
         {"kind": "rolling-restart", "at": "15s", "nodes": [1]},
     ]
     scenario = {"policy": "cloudnativepg", "nodes": 4, "faults": faults, "duration": "35s"}
-    record = simulate({**scenario, "clients": [{"count": 2}], "workload": {"rate": 1}})
+    record = simulate(contended({**scenario, "clients": [{"count": 2}], "workload": {"rate": 1}}))
     assert measure(record)["restart_time_censored"] is False
 
 
 def test_a_one_off_request_needs_a_new_connection():
     writes = [{"at": f"{at}s", "node": 1, "f": "write", "key": "x", "value": at} for at in (1, 3)]
     scenario = {"policy": "cloudnativepg", "nodes": 4, "workload": {"rate": 0}, "duration": "5s"}
-    record = simulate({**scenario, "requests": writes, "faults": [crash(0, "stop", at="2s")]})
+    record = simulate(
+        contended({**scenario, "requests": writes, "faults": [crash(0, "stop", at="2s")]})
+    )
     assert [op.type for op in record.history if op.f == "write"] == ["ok", "fail"]

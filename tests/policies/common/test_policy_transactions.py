@@ -5,6 +5,7 @@ from typing import Any
 from unittest.mock import MagicMock
 
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.measures.inputs.transaction_ledger import final_ledger, ledger_at, transaction_attempts
@@ -18,7 +19,6 @@ from capray.policies.common.transactions.settings import TransactionSettings
 from capray.ray_actors.engines.engine import EngineConfig, run
 from capray.record.record import Record
 from capray.replica import Stream
-from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.scenario.transaction_clients import weakest_isolation
 from capray.simulation.trial import simulate
@@ -47,7 +47,7 @@ def loaded(seed: int, how: dict[str, Any], **setup: Any) -> Record:
     """Six clients at three accounts."""
     load = {"keys": 3, "rate": 15, "read_share": 0.2}
     usual = {"policy": "rdbms", "nodes": 2, "duration": "2s", "clients": [{"count": 6}]}
-    return simulate({**usual, "workload": load, "transactions": how, **setup}, seed)
+    return simulate(contended({**usual, "workload": load, "transactions": how, **setup}), seed)
 
 
 # ---- isolation -----------------------------------------------------------------------------------
@@ -374,7 +374,7 @@ def test_the_actors_engine_and_the_local_engine_give_the_same_digest() -> None:
     raw = {"policy": "postgres", "nodes": 2, "settings": {"standby": 1}, "duration": "3s"}
     cut = {"shape": "unplug", "nodes": [2], "at": "1s", "for": "1s"}
     how = {"retry": "with_key", "tcp_user_timeout": "100ms"}
-    scenario = from_dict({**raw, "clients": [{"count": 3}], "transactions": how, "faults": [cut]})
+    scenario = contended({**raw, "clients": [{"count": 3}], "transactions": how, "faults": [cut]})
     [(_, record, _)] = run([(0, scenario, 1)], EngineConfig(engine="actors"))
     assert isinstance(record, Record) and record.digest() == simulate(scenario, 1).digest()
 

@@ -1,6 +1,7 @@
 """A sibling that a last-write-wins client can no longer read counts as a discarded write."""
 
 import pytest
+from support.contention import contended
 
 import capray
 
@@ -20,7 +21,7 @@ def test_the_discarded_writes_are_those_that_no_later_read_returns(client, fault
         for key in keys
     ]
     scenario = {**SCENARIO, "settings": {"client": client}, "faults": faults, "duration": "37s"}
-    record = capray.simulate({**scenario, "requests": requests, "workload": {"rate": 0}})
+    record = capray.simulate(contended({**scenario, "requests": requests, "workload": {"rate": 0}}))
     read = str([op.result for op in record.history if op.invoke >= 35_000_000])
     written = [op.value for op in record.history if op.f == "write" and op.type == "ok"]
     metrics = capray.measure(record)
@@ -32,7 +33,7 @@ def test_the_discarded_writes_are_those_that_no_later_read_returns(client, fault
 def test_a_write_from_a_slow_clock_overwrites_the_versions_that_it_has_seen():
     skew = {"kind": "skew", "nodes": [0, 1, 2], "offset": "-2s", "at": "1s", "for": "1s"}
     scenario = {**SCENARIO, "faults": [skew], "duration": "3s", "workload": {"total_rate": 40}}
-    metrics = capray.measure(capray.simulate(scenario))
+    metrics = capray.measure(capray.simulate(contended(scenario)))
     assert metrics["linearizable"] == "valid"
     assert metrics["stale_reads_ordered"] == 0
     assert metrics["discarded_writes"] == 0
@@ -52,7 +53,7 @@ def test_a_stand_in_whose_clock_is_set_back_still_overwrites_its_own_write(resta
     ]
     settings = {"client": "last-write-wins", "partitioner": "key_number"}
     scenario = {**SCENARIO, "settings": settings, "faults": faults, "duration": "60s"}
-    record = capray.simulate({**scenario, "requests": requests, "workload": {"rate": 0}})
+    record = capray.simulate(contended({**scenario, "requests": requests, "workload": {"rate": 0}}))
     assert [op.type for op in record.history if op.f == "write"] == ["ok", "ok"]
     assert [op.result for op in record.history if op.invoke == 59_000_000] == ["new"]
     metrics = capray.measure(record)

@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray import Record, simulate
 
@@ -12,7 +13,16 @@ REPLACE = {"kind": "replace", "at": "2s", "nodes": [0], "by": 4}
 def run(*faults: dict[str, Any], **fields: Any) -> Record:
     workload = {"rate": 0.5, "keys": 1}
     return simulate(
-        {"policy": "etcd", "workload": workload, "faults": list(faults), "quiet": "1s", **fields}, 0
+        contended(
+            {
+                "policy": "etcd",
+                "workload": workload,
+                "faults": list(faults),
+                "quiet": "1s",
+                **fields,
+            }
+        ),
+        0,
     )
 
 

@@ -4,10 +4,10 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 
 S = 1_000_000
@@ -20,7 +20,7 @@ def run(duration: str, *faults: dict[str, Any], **settings: Any) -> tuple[Record
     fields |= {"quiet": "1s", "start_time": "100ms", "faults": list(faults)}
     fields |= {"nodes": settings.pop("nodes", 3)}
     trial = Trial(
-        from_dict({**fields, "settings": {"start": "1s", "start_jitter": "0s", **settings}}), 0
+        contended({**fields, "settings": {"start": "1s", "start_jitter": "0s", **settings}}), 0
     )
     trial.advance(trial.scenario.end_us)
     return trial.build_record(), [node.replica for node in trial.nodes]

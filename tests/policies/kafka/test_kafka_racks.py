@@ -4,15 +4,15 @@ from collections import Counter
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray import InputError, Scenario
 from capray.addons.databases.kafka.real_server import Kafka
 from capray.policies.kafka.profile import Profile
-from capray.scenario.scenario import from_dict
 
 
 def in_zones(nodes: int, zones: int = 3, **settings: Any) -> Scenario:
-    return from_dict({"policy": "kafka", "nodes": nodes, "zones": zones, "settings": settings})
+    return contended({"policy": "kafka", "nodes": nodes, "zones": zones, "settings": settings})
 
 
 @pytest.mark.parametrize(("nodes", "zones"), [(3, 3), (4, 3), (5, 2), (10, 4), (30, 3)])
@@ -36,7 +36,7 @@ def test_all_brokers_hold_equally_many_replicas() -> None:
 
 def test_brokers_without_racks_or_zones_are_shuffled_like_those_of_a_single_rack() -> None:
     plain, one_rack = (
-        from_dict({"policy": "kafka", "nodes": 9, "settings": settings})
+        contended({"policy": "kafka", "nodes": 9, "settings": settings})
         for settings in ({}, {"broker_rack": ["a"]})
     )
     placements = [plain.placement(f"k{key}") for key in range(45)]

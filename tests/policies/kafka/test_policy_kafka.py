@@ -7,6 +7,7 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.measures.inputs.phases import is_ok
 from capray.policies.kafka.connections import Connections, backoff
@@ -19,7 +20,6 @@ from capray.policies.kafka.settings import KafkaSettings
 from capray.record.record import Record
 from capray.replica import Stream
 from capray.replica.testing import FakeLink, withstands
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -122,7 +122,7 @@ def test_with_timer_slack_a_producer_keeps_retrying_the_isolated_leader() -> Non
         "workload": load,
         "clients": [app],
     }
-    scenario = from_dict({**setup, "faults": [cut], "duration": "100s"})
+    scenario = contended({**setup, "faults": [cut], "duration": "100s"})
     for seed in range(4 if FULL else 2):
         record = simulate(scenario, seed)
         during = [op for op in record.history if is_ok(op) and 15 * S < (op.complete or 0) < 80 * S]
@@ -419,7 +419,7 @@ def test_clients_know_the_leaders_before_their_first_request(clients: list[Any])
     fields = {"nodes": 3, "settings": {"acks": 1}, "duration": "2s", "faults": [crash]}
     fields["clients"] = [{**client, "settings": {"acks": 1}} for client in clients]
     load = {"rate": 10, "keys": 1, "read_share": 0.0}
-    record = simulate(from_dict({"policy": "kafka", "workload": load, **fields}), 0)
+    record = simulate(contended({"policy": "kafka", "workload": load, **fields}), 0)
     appends = [op for op in record.history if op.f == "append" and op.node not in (1, 2)]
     assert appends and all(map(is_ok, appends))
 
@@ -434,7 +434,7 @@ def test_a_refresh_that_is_due_at_a_disconnect_keeps_a_producer_with_its_isolate
         fault = {"shape": "isolate", "nodes": [0], "at": "3s", "for": "60s"}
         load = {"keys": 1, "deadline": "65s", "arrivals": "blocking"}
         fields = {"nodes": 3, "duration": "70s", "faults": [fault], "clients": [client]}
-        scenario = from_dict({"policy": "kafka", "workload": load, **fields})
+        scenario = contended({"policy": "kafka", "workload": load, **fields})
         histories = (simulate(scenario, seed).history for seed in range(4))
         waits = ([op.complete - op.invoke for op in ops if is_ok(op)] for ops in histories)
         return {round(max(own) / S, -1) for own in waits}
@@ -445,7 +445,7 @@ def test_a_refresh_that_is_due_at_a_disconnect_keeps_a_producer_with_its_isolate
 def test_a_running_client_asks_only_brokers_for_metadata() -> None:
     """A controller would refuse the connection, which counts as a failed refresh."""
     fields = {"nodes": 4, "settings": {"controllers": [3]}, "clients": [{}]}
-    client = from_dict({"policy": "kafka", **fields}).resolved().replica_on(4, Stream(0, "test"))
+    client = contended({"policy": "kafka", **fields}).resolved().replica_on(4, Stream(0, "test"))
     assert client.java.producer.nodes == (0, 1, 2, 3)
     client.workload_keys = 1
     client.on_start()

@@ -4,10 +4,10 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -18,7 +18,7 @@ CRASH = {"kind": "crash-process", "nodes": [2], "at": "500ms"}
 def run(faults: list[Any], seconds: int, rate: int = 2, **settings: Any) -> Record:
     workload = {"rate": rate, "read_share": 0, "arrivals": "even"}
     fields = {"policy": "mongodb", "nodes": 3, "duration": f"{seconds}s", "workload": workload}
-    return simulate(from_dict({**fields, "faults": faults, "settings": settings}), 0)
+    return simulate(contended({**fields, "faults": faults, "settings": settings}), 0)
 
 
 def leaders(record: Record) -> list[int]:

@@ -1,6 +1,7 @@
 """MongoDB's replica sets and drivers: each rule of their sources that decides an answer."""
 
 import pytest
+from support.contention import contended
 
 from capray.commands.support.trials.narrate_story import narrate_story
 from capray.errors import InputError
@@ -485,7 +486,7 @@ def test_only_the_first_of_two_conditional_inserts_succeeds():
 
 # ---- as a whole ----------------------------------------------------------------------------------
 def test_remote_clients_fail_over_identically_with_and_without_lookahead_windows():
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "mongodb",
             "nodes": 3,

@@ -5,12 +5,12 @@ import gzip
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.mysql_sessions import run_schedule
 from support.recordings import MYSQL
 
 from capray import simulate
 from capray.measures.measure import measure
-from capray.scenario.scenario import from_dict
 
 LEVELS = {
     "RU": "READ-UNCOMMITTED",
@@ -88,7 +88,7 @@ def transfers(**fields: Any) -> dict[str, Any]:
         "clients": [{"count": 4}],
     }
     raw |= {"workload": {"rate": 30, "keys": 3, "read_share": 0}, "transactions": {"most": 9}}
-    return measure(simulate(from_dict(raw | fields), 1))
+    return measure(simulate(contended(raw | fields), 1))
 
 
 def test_repeatable_read_loses_updates_and_serializable_has_deadlocks_instead() -> None:
@@ -107,6 +107,6 @@ def test_a_client_rolls_back_after_a_statement_was_cancelled() -> None:
 def test_transactions_are_replicated(replication: str) -> None:
     settings = {"replication": replication, "transaction_isolation": "SERIALIZABLE"}
     raw = {"policy": "mysql", "nodes": 3, "duration": "1s", "settings": settings}
-    record = simulate(from_dict(raw | {"transactions": {"most": 9}, "clients": [{"count": 2}]}), 0)
+    record = simulate(contended(raw | {"transactions": {"most": 9}, "clients": [{"count": 2}]}), 0)
     rows = [[(one.key, one.value) for one in record.versions if one.node == n] for n in range(3)]
     assert rows[0] == rows[1] == rows[2] != []

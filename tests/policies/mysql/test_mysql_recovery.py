@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray import InputError, Record, measure, simulate
 from capray.policies.mysql.profile import Profile
@@ -14,13 +15,15 @@ CRASH = {"kind": "crash-process", "at": "2s", "for": "1s"}
 def run(fault: dict[str, Any], nodes: int = 3, **settings: Any) -> Record:
     workload = {"rate": 0.5, "keys": 1, "read_share": 0}
     return simulate(
-        {
-            "policy": "mysql",
-            "nodes": nodes,
-            "workload": workload,
-            "faults": [fault],
-            "settings": settings,
-        },
+        contended(
+            {
+                "policy": "mysql",
+                "nodes": nodes,
+                "workload": workload,
+                "faults": [fault],
+                "settings": settings,
+            }
+        ),
         0,
     )
 
@@ -59,7 +62,9 @@ def test_a_connected_replica_keeps_only_orchestrator_from_promoting(asks: bool) 
         "faults": [{"shape": "0-2", "at": "2s", "for": "15s"}],
         "settings": {"promote_after": "3s", "failover_asks_replicas": asks},
     }
-    sources = {node for _, node, role in simulate(scenario, 0).roles or () if role == "leader"}
+    sources = {
+        node for _, node, role in simulate(contended(scenario), 0).roles or () if role == "leader"
+    }
     assert (sources == {0}) == asks
 
 

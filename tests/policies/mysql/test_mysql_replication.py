@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.mysql_cluster import (
     S,
     cluster,
@@ -146,7 +147,7 @@ def test_a_paused_source_serves_its_waiting_clients_before_the_operator_demotes_
     settings = {"replication": "async", "promote_after": "2s", "errant_transactions": "discard"}
     pause = {"kind": "pause", "nodes": [0], "at": "2s", "for": "5s"}
     scenario = {"policy": "mysql", "nodes": 3, "settings": settings, "faults": [pause]}
-    record = simulate({**scenario, "duration": "10s", "workload": {"rate": 10}})
+    record = simulate(contended({**scenario, "duration": "10s", "workload": {"rate": 10}}))
     row = measure(record)
     assert row["lost_writes"] > 0 and row["stale_read_fraction"] > 0
     assert any(7 * S < at <= 8.1 * S and node == 0 for at, node, _ in record.roles)
@@ -329,7 +330,7 @@ def test_clients_find_the_new_primary(clients: list[Any]) -> None:
     crash = {"kind": "crash-process", "nodes": [0], "at": "1s", "for": "1s"}
     raw = {"policy": "mysql", "nodes": 3, "duration": "11s", "workload": {"rate": 4}}
     record = simulate(
-        from_dict(raw | {"settings": settings, "faults": [crash], "clients": clients}), 0
+        contended(raw | {"settings": settings, "faults": [crash], "clients": clients}), 0
     )
     assert {op.type for op in record.history if op.invoke > 9 * S} == {"ok"}
 
@@ -399,6 +400,8 @@ def test_a_write_on_a_majority_is_not_lost_if_the_group_ends_without_a_primary()
         {"kind": "crash-process", "nodes": [1, 3], "at": "20s", "for": "5s"},
     ]
     fields = {"nodes": 4, "duration": "26s", "workload": {"rate": 0}, "requests": writes}
-    record = simulate({"policy": "mysql", "settings": settings, "faults": crashes, **fields})
+    record = simulate(
+        contended({"policy": "mysql", "settings": settings, "faults": crashes, **fields})
+    )
     assert [it.node for it in record.versions or () if it.value == 2][:3] == [2, 1, 3]
     assert measure(record)["lost_writes"] == 0

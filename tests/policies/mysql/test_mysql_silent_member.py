@@ -4,6 +4,7 @@ from collections import Counter
 from itertools import pairwise
 
 import pytest
+from support.contention import contended
 from support.mysql_cluster import (
     S,
     cluster,
@@ -18,7 +19,6 @@ from capray import simulate
 from capray.policies.mysql.xcom_silent_member_delay import Slots
 from capray.policies.omnipaxos.messages import Entry
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 
 MS = 1_000
 
@@ -134,7 +134,7 @@ def test_with_consistency_before_a_busy_group_fails_over_much_later(
     }
     raw = {"policy": "mysql", "nodes": 3, "duration": "21s", "workload": {"rate": rate}}
     faults = [{"shape": "0|1,2", "at": "1s", "for": "20s"}]
-    record = simulate(from_dict({**raw, "settings": settings, "faults": faults}), 0)
+    record = simulate(contended({**raw, "settings": settings, "faults": faults}), 0)
     promoted_at = [at for at, node, role in record.roles if (node, role) == (1, "leader")]
     assert promoted_at == ([] if is_late else [pytest.approx(7.5 * S, abs=S)])
 

@@ -4,11 +4,11 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray import Cluster
 from capray.policies.patroni.managed_postgres import TABLE_FULL
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -25,7 +25,7 @@ def run(*faults: dict[str, Any], seconds: int = 10, nodes: int = 3, **settings: 
         "workload": {"rate": 5, "read_share": 0},
         "faults": [{"at": "3s", **fault} for fault in faults],
     }
-    return simulate(from_dict(scenario), 1)
+    return simulate(contended(scenario), 1)
 
 
 def outage_s(record: Record) -> float:

@@ -1,6 +1,7 @@
 """The remedy for a standby that cannot follow names the cause that the trial had."""
 
 import pytest
+from support.contention import contended
 
 from capray import measure, simulate
 
@@ -22,7 +23,7 @@ DIVERGED = (
 )
 def test_only_a_diverged_standby_is_blamed_on_pg_rewind(settings, fault, symptom, blames_rewind):
     scenario = {"policy": "patroni", "nodes": 3, "workload": {"rate": 2}, "duration": "70s"}
-    row = measure(simulate(scenario | {"settings": settings, "faults": [fault]}))
+    row = measure(simulate(contended(scenario | {"settings": settings, "faults": [fault]})))
     assert symptom in row["unsettled"]
     assert "patronictl reinit" in row["unsettled_remedy"]
     assert ("use_pg_rewind" in row["unsettled_remedy"]) is blames_rewind

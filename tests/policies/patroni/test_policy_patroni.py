@@ -5,13 +5,13 @@ postgresql/*.py. Times in the docstrings were measured with Patroni 3.0.2, Postg
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray import Cluster
 from capray.errors import InputError
 from capray.policies.patroni.etcd_client import calculate_timeouts
 from capray.policies.patroni.replica import Patroni
 from capray.scenario.faults import Fault
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial, simulate
 
 S = 1_000_000
@@ -246,7 +246,7 @@ def test_a_request_rejected_by_all_hosts_does_not_move_a_client_away_from_the_pr
     crash = {"kind": "crash-process", "nodes": [0], "at": 0, "for": "100ms"}
     load = {"rate": 1, "keys": 1, "delete_share": 0.3}
     raw = {"nodes": 4, "duration": "1s", "quiet": "30s", "link": link, "faults": [crash]}
-    record = simulate(from_dict({"policy": "patroni", "workload": load, **raw}), 0)
+    record = simulate(contended({"policy": "patroni", "workload": load, **raw}), 0)
     assert {op.node: op.type for op in record.history if op.final} == dict.fromkeys(range(4), "ok")
 
 
@@ -398,6 +398,6 @@ def test_reloading_the_member_list_can_delay_a_demotion_beyond_retry_timeout() -
 @pytest.mark.parametrize("seed", range(12))
 def test_the_first_standby_is_synchronous_soon_after_the_start_with_every_seed(seed: int) -> None:
     scenario = {"policy": "patroni", "nodes": 5, "settings": {"synchronous_mode": True}}
-    trial = Trial(from_dict({**scenario, "workload": {"rate": 5}}), seed)
+    trial = Trial(contended({**scenario, "workload": {"rate": 5}}), seed)
     trial.advance(3_000_000)  # Patroni waits 2 s if the chosen standby lacks a commit.
     assert trial.nodes[0].replica.agent.client.value("sync") == [0, 1]

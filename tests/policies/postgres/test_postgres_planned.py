@@ -3,11 +3,11 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.addons.searching.default_claims import Promises
 from capray.policies.postgres.replica import Postgres
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -24,7 +24,7 @@ def run(*faults: dict[str, Any], policy: str = "postgres", **settings: Any) -> R
         "workload": {"rate": 5, "read_share": 0},
         "faults": [{"at": "2s", **fault} for fault in faults],
     }
-    return simulate(from_dict(scenario), 1)
+    return simulate(contended(scenario), 1)
 
 
 def primaries(record: Record) -> list[int]:

@@ -1,6 +1,7 @@
 """How the PostgreSQL policies recover from faults, and what they report if they cannot."""
 
 import pytest
+from support.contention import contended
 
 from capray import Cluster, measure, simulate
 from capray.policies import load
@@ -17,7 +18,7 @@ REPMGR = {**AUTOMATIC, "reconnect_attempts": 2, "reconnect_interval": "1s"}
 def trial(policy, settings, *faults, nodes=3, **fields):
     workload = {"rate": 0.5, "keys": 2, "read_share": 0.0, "arrivals": "even"}
     scenario = {"policy": policy, "nodes": nodes, "settings": settings, "workload": workload}
-    return simulate({**scenario, "faults": list(faults), **fields})
+    return simulate(contended({**scenario, "faults": list(faults), **fields}))
 
 
 def fault(kind, node, at=3, seconds=0):

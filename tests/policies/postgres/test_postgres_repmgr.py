@@ -3,13 +3,13 @@ try_primary_reconnect; repmgr-action-standby.c, do_standby_promote), PostgreSQL 
 xlogrecovery.c). Measured: repmgr 5.3.3 with PostgreSQL 15.20."""
 
 import pytest
+from support.contention import contended
 from support.postgres_cluster import S, cluster, send_request
 
 import capray
 from capray.policies.postgres.receiver import DIALS, STREAMS
 from capray.replica.tcp import connect_retry_at
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 
 
@@ -69,7 +69,7 @@ def test_a_standby_reconnects_at_the_next_tcp_syn_after_a_long_partition(length:
     wal_receiver_timeout, 60 s, it begins to: 0 to 64 s after heal."""
     cut = {"kind": "partition", "shape": "0|1", "at": "25s", "for": length * S}
     load = {"workload": {"rate": 1}, "duration": "400s", "settings": {"standby": 1}}
-    trial = Trial(from_dict({"policy": "postgres", "nodes": 2, "faults": [cut], **load}), 0)
+    trial = Trial(contended({"policy": "postgres", "nodes": 2, "faults": [cut], **load}), 0)
     heal = (25 + length) * S
     trial.advance(heal)
     receiver = trial.nodes[1].replica.server.receiver
@@ -125,4 +125,4 @@ def test_client_traffic_does_not_delay_a_failover_triggered_by_failover_timeout(
         "workload": {"rate": 5, "client_placement": placement},
         "faults": [{"shape": "0|1", "at": "2s", "for": "12s"}],
     }
-    assert capray.measure(capray.simulate(scenario))["leader_changes"] == 1
+    assert capray.measure(capray.simulate(contended(scenario)))["leader_changes"] == 1

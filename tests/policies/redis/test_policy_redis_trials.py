@@ -5,11 +5,11 @@ from functools import lru_cache
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.recordings import REAL_SERVERS
 
 from capray.measures.measure import measure
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
@@ -25,7 +25,7 @@ def trial(
     **settings: Any,
 ) -> Any:
     """The measured runs' set-up (round trip 0.2 ms) for any cut."""
-    return from_dict(
+    return contended(
         {
             "policy": "capray.policies.redis.replica:Redis",
             "nodes": 5,
@@ -151,7 +151,7 @@ def test_a_crashed_paused_or_slow_primary_is_replaced(kind: str) -> None:
         "for_us": 15 * S,
         "service_us": 8 * S if kind == "slow" else 0,
     }
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": "capray.policies.redis.replica:Redis",
             "nodes": 3,

@@ -4,11 +4,11 @@ from itertools import pairwise
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.measures.measure import measure
 from capray.policies.redis.replication import MISCONF
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -19,7 +19,7 @@ def run(faults: list[Any], seconds: int, requests: Any = (), **settings: Any) ->
     workload = {"rate": 0 if requests else 5, "read_share": 0, "arrivals": "even", "keys": 50}
     fields = {"policy": "redis", "nodes": 3, "duration": f"{seconds}s", "workload": workload}
     fields |= {"faults": faults, "requests": list(requests)}
-    return simulate(from_dict({**fields, "settings": {"down_after": "3s", **settings}}), 0)
+    return simulate(contended({**fields, "settings": {"down_after": "3s", **settings}}), 0)
 
 
 def outage_s(record: Record) -> float:

@@ -1,6 +1,7 @@
 """The stop hooks of the Helm charts, and the keys of redis.conf that change a shutdown."""
 
 import pytest
+from support.contention import contended
 
 from capray import measure, simulate
 
@@ -12,7 +13,7 @@ def stop_primary(length="12s", faults=(), duration="18s", **settings):
     scenario = {"policy": "redis", "nodes": 3, "settings": {"down_after": "5s", **settings}}
     stop = {"kind": "stop", "nodes": [0], "at": "2s", "for": length}
     scenario |= {"faults": [stop, *faults], "duration": duration}
-    return simulate({**scenario, "workload": {"rate": 6, "read_share": 0}}, 1)
+    return simulate(contended({**scenario, "workload": {"rate": 6, "read_share": 0}}), 1)
 
 
 def shutdown_us(record):
@@ -66,5 +67,7 @@ def test_a_primary_waits_for_a_lagging_replica_until_shutdown_timeout(timeout_s)
 def test_a_failed_snapshot_stops_writes_only_if_configured(stops_writes):
     scenario = {"policy": "redis", "nodes": 1, "duration": "310s", "workload": {"rate": 1}}
     scenario["faults"] = [{"kind": "disk-full", "nodes": [0], "at": "1s"}]
-    record = simulate({**scenario, "settings": {"stop_writes_on_bgsave_error": stops_writes}})
+    record = simulate(
+        contended({**scenario, "settings": {"stop_writes_on_bgsave_error": stops_writes}})
+    )
     assert any(op.type == "fail" for op in record.history) == stops_writes

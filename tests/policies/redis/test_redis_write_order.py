@@ -4,12 +4,13 @@ import asyncio
 import json
 from typing import Any
 
+from support.contention import contended
+
 from capray.addons.databases.redis.real_server import Redis as RealRedis
 from capray.measures.measure import measure
 from capray.policies.redis.replica import Redis
 from capray.policies.redis.settings import RedisSettings
 from capray.replica.testing import FakeLink
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 
 S = 1_000_000
@@ -19,7 +20,7 @@ def test_fresh_reads_are_not_stale_after_a_primary_restarts_empty() -> None:
     """The new writes have lower offsets than the lost ones, but they come later."""
     crash = {"kind": "crash-process", "nodes": [0], "at": "10s", "for": "1s"}
     fields = {"nodes": 3, "duration": "20s", "workload": {"rate": 5}, "faults": [crash]}
-    row = measure(simulate(from_dict({"policy": "redis", **fields}), 0))
+    row = measure(simulate(contended({"policy": "redis", **fields}), 0))
     assert row["lost_writes"] > 0
     assert row["stale_reads_ordered"] == row["stale_reads"]
 

@@ -14,6 +14,7 @@ from capray.policies.write_all.two_phase_messages import Abort, Commit, Decision
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
 from capray.simulation.trial import Trial
 
 S = 1_000_000
@@ -413,7 +414,12 @@ def test_history_stays_linearizable_under_varied_partition_topologies_and_crashe
         Fault(kind="crash-host", at_us=7 * S, for_us=900_000, nodes=(1,)),
         Fault(kind="pause", at_us=11 * S, for_us=900_000, nodes=(2,)),
     )
-    trial = Trial(Scenario(policy="write-all", nodes=5, faults=cuts + crashes).resolved(), seed)
+    trial = Trial(
+        Scenario(
+            policy="write-all", nodes=5, faults=cuts + crashes, workload=Workload(rate=20, keys=5)
+        ).resolved(),
+        seed,
+    )
     trial.advance(trial.scenario.end_us)
     history = trial.build_record().history
     assert linearizable_register(history).status == "valid"

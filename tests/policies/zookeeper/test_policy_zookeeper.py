@@ -10,6 +10,7 @@ import pytest
 from broken.zookeeper import AckBeforeDisk, HalfIsEnough, HistoryIgnored, TruncationForgotten
 from hypothesis import given
 from hypothesis import strategies as st
+from support.contention import contended
 from support.extended import extended
 from support.recordings import REAL_SERVERS
 from support.zookeeper_cluster import (
@@ -45,7 +46,8 @@ from capray.replica import CLOSE, CONNECT, SEND, SET_TIMER
 from capray.replica.tcp import grain_us
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
 
 
@@ -199,7 +201,7 @@ def test_an_isolated_server_rejoins_when_tcp_retransmits_its_vote(
     load = {"workload": {"rate": 10, "keys": 3}, "duration": f"{20 + cut_s + 12}s"}
     for seed in range(3):
         record = simulate(
-            from_dict({"policy": "zookeeper", "nodes": 5, "faults": [cut], **load}), seed
+            contended({"policy": "zookeeper", "nodes": 5, "faults": [cut], **load}), seed
         )
         own = [op for op in record.history if op.node == 4 and op.invoke >= heal and is_ok(op)]
         back.append((min(op.complete or 0 for op in own) - heal) / SECOND)
@@ -770,6 +772,7 @@ def run(
         link="lan",
         disk="fsync-2ms",
         settings=given_settings,
+        workload=Workload(rate=20, keys=5),
         faults=faults or (cut,),
     )
     return simulate(scenario.resolved(), seed)

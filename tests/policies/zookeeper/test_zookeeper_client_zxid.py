@@ -3,11 +3,11 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.policies.zookeeper.client_sessions import DOWN
 from capray.policies.zookeeper.replica import ZooKeeper
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 
 
@@ -28,7 +28,7 @@ def last_read(fault: str, writes_afterwards: int) -> tuple[str, Any]:
         "faults": [{"kind": fault, "nodes": [0], "at": "4s", "for": "1s"}],
         "duration": "32s",
     }
-    [read] = [op for op in capray.simulate(scenario, seed=0).history if op.f == "read"]
+    [read] = [op for op in capray.simulate(contended(scenario), seed=0).history if op.f == "read"]
     return read.type, read.result
 
 
@@ -46,7 +46,7 @@ def test_a_client_gets_a_new_session_once_the_empty_server_has_reached_its_zxid(
 
 @pytest.mark.parametrize(("lead", "connects"), [(0, True), (1, False)])
 def test_the_client_on_a_servers_own_node_is_checked_too(lead: int, connects: bool) -> None:
-    trial = Trial(from_dict({"policy": "zookeeper", "nodes": 1, "workload": {"rate": 0}}), 0)
+    trial = Trial(contended({"policy": "zookeeper", "nodes": 1, "workload": {"rate": 0}}), 0)
     trial.advance(2_000_000)
     server = trial.nodes[0].replica
     assert isinstance(server, ZooKeeper)

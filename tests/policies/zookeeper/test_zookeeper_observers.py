@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.steady_writes import S, run
 
 from capray import read_config
@@ -10,7 +11,6 @@ from capray.addons.databases.zookeeper.real_server import ZooKeeper as RealServe
 from capray.policies.profiles import profile_of
 from capray.policies.zookeeper.settings import ZooKeeperSettings
 from capray.record.record import Record
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
@@ -96,7 +96,7 @@ def test_the_connect_limit_does_not_apply_once_the_connection_is_open() -> None:
 def test_the_connect_limit_is_written_for_real_servers_and_read_from_zoo_cfg(tmp_path) -> None:
     server = RealServer(0, 3, ZooKeeperSettings(connect_to_learner_master_limit=2), {})
     (tmp_path / "zoo.cfg").write_text(server.files()["zoo.cfg"])
-    scenario = from_dict(read_config(tmp_path / "zoo.cfg").scenario())
+    scenario = contended(read_config(tmp_path / "zoo.cfg").scenario())
     assert scenario.policy_settings.connect_to_learner_master_limit == 2
 
 
@@ -117,12 +117,12 @@ def test_an_added_node_beyond_the_voters_becomes_an_observer() -> None:
 
 def test_observers_are_identical_with_and_without_lookahead_windows() -> None:
     fields = {"policy": "zookeeper", "nodes": 5, "duration": "2s", "workload": {"rate": 2}}
-    scenario = from_dict({**fields, "settings": SETTINGS})
+    scenario = contended({**fields, "settings": SETTINGS})
     assert simulate(scenario, 1).digest() == simulate_in_windows(scenario, 1).digest()
 
 
 def test_the_voters_are_spread_over_the_zones() -> None:
-    scenario = from_dict({"policy": "zookeeper", "nodes": 9, "zones": 3, "settings": {"voters": 5}})
+    scenario = contended({"policy": "zookeeper", "nodes": 9, "zones": 3, "settings": {"voters": 5}})
     [voters] = profile_of("zookeeper").placements(scenario.policy_settings, 9)
     assert sorted(node % 3 for node in voters.nodes) == [0, 0, 1, 1, 2]
 

@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.zookeeper_cluster import SECOND, ensemble, make_proposals
 
 import capray
@@ -235,7 +236,7 @@ def test_remote_clients_are_refused() -> None:
 def test_a_search_still_claims_the_acknowledged_writes(read_mode: str, is_weaker: bool) -> None:
     settings = {**ON, "read_mode": read_mode}
     faults = [{"shape": "isolate-leader", "at": "1s", "for": "1s"}]
-    scenario = from_dict({"policy": "zookeeper", "settings": settings, "faults": faults})
+    scenario = contended({"policy": "zookeeper", "settings": settings, "faults": faults})
     claims = set(Promises(ZooKeeper, settings).of(scenario))
     weak, strong = {"eventual", "no-lost-acknowledged-writes"}, {"sequential", "no-lost-writes"}
     assert claims & (weak | strong) == (weak if is_weaker else strong)

@@ -7,11 +7,12 @@ from typing import Annotated, Any
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.policies import load
 from capray.ray_actors.cluster.pickle_by_value import pickle_user_definition
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 
 POLICY = """
@@ -56,7 +57,7 @@ def scenario(tmp_path, monkeypatch):
     (tmp_path / "numbers_beside.py").write_text("FIRST = 1\n")
     monkeypatch.syspath_prepend(str(tmp_path))
     load.cache_clear()
-    yield from_dict({"policy": "beside:Gossip", "nodes": 3, "duration": "2s", "quiet": "0s"})
+    yield contended({"policy": "beside:Gossip", "nodes": 3, "duration": "2s", "quiet": "0s"})
     load.cache_clear()
 
 

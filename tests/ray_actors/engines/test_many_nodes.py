@@ -7,12 +7,13 @@ import os
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.policies import POLICIES
 from capray.ray_actors.engines.engine import run
 from capray.replica import Message, Replica, Request
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
@@ -24,7 +25,7 @@ def large(policy: str, nodes: int, **fields: Any) -> Scenario:
     partition = {"shape": "majority", "at": "600ms", "for": "400ms"}
     timing = {"duration": "1500ms", "quiet": "200ms", "faults": [partition]}
     load = {"rate": 0.5, "keys": 1}
-    return from_dict({"policy": policy, "nodes": nodes, "workload": load, **timing, **fields})
+    return contended({"policy": policy, "nodes": nodes, "workload": load, **timing, **fields})
 
 
 class Wide(Message, frozen=True):

@@ -1,6 +1,7 @@
 """Named groups of nodes in `Cluster`, in scenarios, in the metrics and in the timeline."""
 
 import pytest
+from support.contention import contended
 
 from capray import Cluster, InputError, measure, simulate
 from capray.commands.terminal.run_output.trial_text import list_setup
@@ -50,7 +51,7 @@ def test_heal_rejects_names_that_are_not_separate_groups(names) -> None:
 
 def test_the_output_and_the_columns_use_the_names_of_a_scenario() -> None:
     fault = {"groups": {"eu": [0, 1], "us": "rest"}, "at": "1s", "for": "2s"}
-    record = simulate({"policy": "abd", "duration": "3s", "faults": [fault]})
+    record = simulate(contended({"policy": "abd", "duration": "3s", "faults": [fault]}))
     assert measure(record)["availability_during_us_group"] == 1
     assert dict(list_setup(record, None))["Partition"].startswith("eu: nodes 0,1 | us: nodes 2,3,4")
 

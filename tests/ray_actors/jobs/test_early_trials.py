@@ -6,12 +6,13 @@ from typing import Any
 
 import psutil
 import pytest
+from support.contention import contended
 
 from capray.ray_actors.engines.process_pool import WORKER_PROGRAM
 from capray.ray_actors.jobs.early_trials import WORKER_NICENESS, run_while_ray_starts
 from capray.ray_actors.jobs.trial_jobs import Job, run_local
 from capray.record.record import Record
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 
 
 @pytest.fixture(autouse=True)
@@ -24,7 +25,7 @@ def workers() -> list[psutil.Process]:
 
 
 def jobs(count: int = 12) -> list[Job]:
-    scenario = from_dict({"policy": "abd", "nodes": 3, "duration": "1s"})
+    scenario = contended({"policy": "abd", "nodes": 3, "duration": "1s"})
     return [(number, scenario, number) for number in range(count)]
 
 

@@ -5,6 +5,7 @@ import os
 import msgspec
 import pytest
 from support.actor_turns import apply_actor_answer
+from support.contention import contended
 from support.engine_scenarios import overlapping_faults
 
 from capray.policies import POLICIES
@@ -13,7 +14,7 @@ from capray.ray_actors.jobs.cross_check import PredictionStore
 from capray.ray_actors.jobs.trial_jobs import Job, run_trial_catching_failure
 from capray.ray_actors.node_actor import run_turn
 from capray.record.record import Record
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation import arrival_recorder
 from capray.simulation.arrival_recorder import ArrivalRecorder, Prediction
 from capray.simulation.host_turn_scheduler import TrialBatch
@@ -25,7 +26,7 @@ MS = 1_000
 def partitioned_job() -> Job:
     partition = {"shape": "leader-minority", "at_us": 500 * MS, "for_us": 300 * MS}
     times = {"duration_us": 1_400 * MS, "quiet_us": 100 * MS}
-    return Job(0, from_dict({"policy": "abd", "nodes": 3, "faults": [partition], **times}), 7)
+    return Job(0, contended({"policy": "abd", "nodes": 3, "faults": [partition], **times}), 7)
 
 
 def digest(_: Scenario, record: Record) -> str:

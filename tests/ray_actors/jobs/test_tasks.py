@@ -13,7 +13,7 @@ from capray.scenario.scenario import Scenario
 
 ray = pytest.importorskip("ray")
 
-SCENARIO = Scenario(policy="abd")
+SCENARIO = Scenario(policy="abd").resolved()
 
 
 class FakeRay:
@@ -101,7 +101,9 @@ def test_a_later_seed_starts_with_the_trials_that_took_longest(monkeypatch):
         fake.now += {3: 2, 5: 9, 7: 1}[scenario.nodes]
 
     monkeypatch.setattr(tasks, "run_trial_catching_failure", attempt)
-    scenarios = [Scenario(policy="abd", nodes=nodes) for nodes in (3, 5, 7)]
+    scenarios = [
+        Scenario(policy="abd", nodes=nodes, workload={"rate": 20}).resolved() for nodes in (3, 5, 7)
+    ]
     jobs = [Job(10 * seed + it.nodes, it, seed) for seed in (0, 1) for it in scenarios]
     list(tasks.run_tasks(jobs, in_flight=1))
     assert started == [(0, 7), (0, 5), (0, 3), (1, 5), (1, 3), (1, 7)]

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from generators.chromium import CHROMIUM, Browser, open_browser
+from support.contention import contended
 from support.embedded_data import extract_embedded_data
 
 from capray.errors import show_us
@@ -26,7 +27,6 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     SUMMARY,
     definition_of,
 )
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
 from capray.sweep.grid import Grid, Sweep, Variant, build_trial_scenario, coordinates, points
 from capray.sweep.running.stored_sweep import build_sweep_manifest
@@ -120,7 +120,7 @@ def trials() -> list[tuple[str, Record]]:
         "trace_us": (2_900_000, 3_300_000),
     }
     return [
-        (label, simulate(from_dict({**raw, "policy": policy}), 1))
+        (label, simulate(contended({**raw, "policy": policy}), 1))
         for label, policy in (("cp", "write-all"), ("server", "rdbms"))
     ]
 
@@ -277,7 +277,7 @@ def test_the_replay_command_contains_the_exact_scenario_of_the_trial(
         command = replay_command(plain, row)
         *words, table = shlex.split(command)
         assert words == ["capray", "run", "--seed", str(row["seed"]), "--toml"]
-        assert from_dict(tomllib.loads(f"table = {table}")["table"]).digest() == row["scenario"]
+        assert contended(tomllib.loads(f"table = {table}")["table"]).digest() == row["scenario"]
 
 
 def test_the_table_keeps_a_replay_command_per_grid_point_with_a_seed_placeholder(text: str) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from support.contention import contended
 
 from capray.errors import InputError
 from capray.measures.inputs.replica_version_intervals import build_key_versions
@@ -50,7 +51,7 @@ def trial(policy: str = "abd", before: tuple[dict[str, Any], ...] = (), **fault:
     faults = [*before, {"at": "2s", "for": "4s", **fault}]
     load = {"rate": 20, "read_share": 0.5}
     raw = {"policy": policy, "nodes": 3, "workload": load, "faults": faults}
-    return from_dict({**raw, "duration": "9s", "quiet": "1s"})
+    return contended({**raw, "duration": "9s", "quiet": "1s"})
 
 
 def run(scenario: Scenario) -> tuple[Record, dict[str, Any]]:
@@ -141,8 +142,8 @@ def test_a_link_fault_drops_and_duplicates_datagrams():
     plain = {"transport": "datagram"}
     faults = [{"kind": "link", "at": "2s", "for": "4s", "loss": 0.2, "duplication": 0.2}]
     raw = {"policy": "dynamo", "nodes": 3, "duration": "7s", "link": plain, "faults": faults}
-    assert scenario.faults == from_dict(raw).faults
-    touched = run(from_dict(raw))[0].faults[0].touched
+    assert scenario.faults == contended(raw).faults
+    touched = run(contended(raw))[0].faults[0].touched
     assert touched["dropped"] > 10 and touched["doubled"] > 10
 
 
@@ -166,7 +167,7 @@ def test_node_faults_accept_a_region_as_their_target():
     raw = {"policy": "etcd", "nodes": 5, "link": "wan-3dc"}
     for kind in ("pause", "slow", "skew", "crash-host", "disk-full"):
         fault = {"kind": kind, "nodes": "dc:virginia", "at": "1s", "for": "1s"}
-        numbers = from_dict({**raw, "faults": [fault]}).faults[0].nodes
+        numbers = contended({**raw, "faults": [fault]}).faults[0].nodes
         assert numbers and all(isinstance(node, int) for node in numbers)
         with pytest.raises(InputError, match="fault.nodes: 'dc:atlantis' is not accepted"):
             from_dict({**raw, "faults": [{**fault, "nodes": ["dc:atlantis"]}]})
@@ -247,7 +248,7 @@ def crashes(*faults: dict[str, Any]) -> tuple[Record, list[int]]:
     """A trial's record, and when the client beside node 1 got answers, in whole seconds."""
     load = {"rate": 10, "arrivals": "even", "read_share": 1.0}
     raw = {"policy": "crdt", "nodes": 3, "duration": "19s", "quiet": "2s", "workload": load}
-    scenario = from_dict({**raw, "faults": [{"nodes": [1], **fault} for fault in faults]})
+    scenario = contended({**raw, "faults": [{"nodes": [1], **fault} for fault in faults]})
     record, _ = run(scenario)
     answered = {one.invoke // 1_000_000 for one in record.history if one.type == "ok"}
     here = {one.invoke // 1_000_000 for one in record.history if one.node == 1 if one.type == "ok"}
@@ -283,7 +284,7 @@ def test_a_disk_can_be_wiped_between_the_crashes_of_a_periodic_crash_fault() -> 
     crash = {"kind": "crash-process", "nodes": [1], "at": "1s", "for": "10s", "period": "2s"}
     wipe = {"kind": "wipe", "nodes": [1], "at": "3500ms", "for": "300ms"}
     raw = {"policy": "zookeeper", "nodes": 3, "duration": "12s", "faults": [crash, wipe]}
-    record, _ = run(from_dict(raw))
+    record, _ = run(contended(raw))
     assert record.faults[1].until == 3_800_000
     up = [op for op in record.history if op.node == 1 and 4_200_000 < op.invoke < 4_900_000]
     assert up and all(op.error != "connection refused" for op in up)
@@ -310,7 +311,7 @@ def test_a_bandwidth_limit_adds_the_transmission_time_to_each_message():
     slow = {"kind": "link", "bandwidth": "16kbit", "at": "0s", "for": "5s"}
     asked = {"at": "1s", "node": 0, "f": "read", "key": "x"}
     record, _ = run(
-        from_dict({**raw, "workload": {"rate": 0}, "requests": [asked], "faults": [slow]})
+        contended({**raw, "workload": {"rate": 0}, "requests": [asked], "faults": [slow]})
     )
     (read,) = record.history
     assert read.complete - read.invoke == 4 * (1_000 + 50_000)  # it asks, and writes back
@@ -321,7 +322,7 @@ def test_tcp_retransmissions_succeed_after_a_packet_loss_fault_ends() -> None:
     try after the end gets through."""
     lossy = {"kind": "link", "loss": 0.999, "at": "1s", "for": "3s"}
     load = {"workload": {"rate": 5, "keys": 3, "deadline": "20s"}, "duration": "6s", "quiet": "9s"}
-    record = simulate(from_dict({"policy": "abd", "nodes": 3, "faults": [lossy], **load}), 0)
+    record = simulate(contended({"policy": "abd", "nodes": 3, "faults": [lossy], **load}), 0)
     assert max(op.complete or 0 for op in record.history if not op.final) < 12_000_000
     assert all(op.type == "ok" for op in record.history)
 
@@ -332,6 +333,6 @@ def test_tcp_retransmissions_succeed_between_periods_of_packet_loss() -> None:
     lossy = {"kind": "link", "loss": 0.999, "at": "1s", "for": "30s", "period": "3s"}
     asked = {"at": "1500ms", "node": 0, "f": "read", "key": "x"}
     load = {"workload": {"rate": 0, "deadline": "30s"}, "requests": [asked], "duration": "40s"}
-    record = simulate(from_dict({"policy": "abd", "nodes": 3, "faults": [lossy], **load}), 0)
+    record = simulate(contended({"policy": "abd", "nodes": 3, "faults": [lossy], **load}), 0)
     (read,) = record.history
     assert 4_000_000 < read.complete < 7_000_000

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from support.connection_policy import Caller, TextMessage, call_on_node
+from support.contention import contended
 
 from capray.replica.testing import FakeLink
 
@@ -27,7 +28,6 @@ def link() -> FakeLink:
 from capray import simulate
 from capray.policies.rdbms.replica import Rdbms
 from capray.replica import Replica, Request
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 from capray.simulation.windowed import simulate_in_windows
 
@@ -121,7 +121,7 @@ class Feeder(Caller):
 def test_named_connections_give_the_same_digest_on_sequential_and_windowed_engines(
     link: str, placement: str
 ) -> None:
-    scenario = from_dict(
+    scenario = contended(
         {
             "policy": f"{__name__}:Feeder",
             "nodes": 4,
@@ -200,7 +200,7 @@ def test_data_sent_on_a_stale_connection_after_a_pause_is_lost() -> None:
     ]
     load = {"rate": 0}
     raw = {"policy": f"{__name__}:Source", "nodes": 2, "duration": "8s", "workload": load}
-    trial = Trial(from_dict({**raw, "faults": faults}), 1)
+    trial = Trial(contended({**raw, "faults": faults}), 1)
     trial.advance(8 * S)
     assert trial.nodes[1].replica.got[:2] == ["all", "more"]
 
@@ -220,5 +220,5 @@ def test_retransmissions_inside_a_lookahead_window_keep_the_sequential_digest(se
         "link": {"floor": "60ms", "latency": {"shape": "exponential", "mean": "9ms"}},
         "faults": [cut],
     }
-    scenario = from_dict(raw)
+    scenario = contended(raw)
     assert simulate(scenario, seed).digest() == simulate_in_windows(scenario, seed).digest()

@@ -9,6 +9,7 @@ from heapq import heappop
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.replica import RESPONSE
 from capray.replica.tcp import (
@@ -22,7 +23,7 @@ from capray.replica.tcp import (
 from capray.scenario.faults import Fault
 from capray.scenario.latency.distributions import Constant
 from capray.scenario.links import Link
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.events import CLIENT, CONNECTED, DISCONNECTED, FAULT, OUTSIDE_CLIENT, REFUSED
 from capray.simulation.net.network import Network
 from capray.simulation.trial import Trial
@@ -242,7 +243,7 @@ def test_hosts_booted_at_different_times_retransmit_at_different_times() -> None
         for host in range(3)
     ]
     assert len(set(boots)) == 6
-    one = from_dict({"policy": "abd", "nodes": 3, "link": {"one_kernel": True}})
+    one = contended({"policy": "abd", "nodes": 3, "link": {"one_kernel": True}})
     assert [
         len({Network(one, seed, []).sockets._host_uptime_at_start(host) for host in range(3)})
         for seed in (1, 2)

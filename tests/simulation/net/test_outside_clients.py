@@ -3,9 +3,10 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 
 from capray.record.record import Operation, Record
-from capray.scenario.scenario import Scenario, from_dict
+from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
 
@@ -14,7 +15,7 @@ def outside(policy: str, fault: dict[str, Any], **fields: Any) -> Scenario:
     """Return a three-node scenario with outside clients and one fault from 1 s to 3 s."""
     workload = {"rate": 8, "client_placement": "outside", "deadline": "300ms"}
     raw = {"policy": policy, "nodes": 3, "workload": workload, "duration": "5s", "quiet": "0s"}
-    return from_dict({**raw, "faults": [{"at": "1s", "for": "2s", **fault}], **fields})
+    return contended({**raw, "faults": [{"at": "1s", "for": "2s", **fault}], **fields})
 
 
 def invoked(record: Record, start_s: float, end_s: float) -> list[Operation]:

@@ -1,6 +1,7 @@
 """The sides of a partition have one order and one name in tables and figures."""
 
 import pytest
+from support.contention import contended
 
 import capray
 from capray.commands.terminal.run_output.trial_text import label_rows
@@ -35,7 +36,9 @@ def test_a_sweep_and_a_single_trial_show_the_same_sides(tmp_path, shape, nodes, 
         assert [it.below for it in build_point_table([[row]], {}).results[:2]] == expected
 
     fault = {"shape": shape, "at": "1s", "for": "1s"}
-    record = capray.simulate({"policy": "abd", "nodes": nodes, "faults": [fault], "duration": "3s"})
+    record = capray.simulate(
+        contended({"policy": "abd", "nodes": nodes, "faults": [fault], "duration": "3s"})
+    )
     labels = [it.label for it in label_rows(summarize_trial(record), record, None)]
     assert [label.strip().partition(" (")[0] for label in labels[2:-1]] == expected
     assert set(side_names_by_node(record).values()) == set(expected)

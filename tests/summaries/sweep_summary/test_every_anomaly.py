@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from generators.run_mitigations import summarize_impact
 from support.candidate_rows import candidate_row
+from support.contention import contended
 
 import capray
 from capray.addons.choose.anomaly_criteria import anomaly_columns
@@ -24,7 +25,6 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, findings_of
 from capray.measures.measure import DEFINITIONS
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
-from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.scenario.toml_format import read_toml
 from capray.summaries.captions.display_names import add_display_names
@@ -151,7 +151,7 @@ def summarize_sweep(results: capray.Results) -> dict[str, str]:
 
 def choose_between(file: Path, first: Row, second: Row) -> Recommendation:
     """Return the answer of `capray choose` for two configurations whose trials give these rows."""
-    scenario = from_dict(read_toml(file))
+    scenario = contended(read_toml(file))
     question = TuningQuestion((scenario.policy,), {})
     candidates = [
         Candidate(scenario.policy, {"value": it}, (), scenario) for it in ("first", "second")

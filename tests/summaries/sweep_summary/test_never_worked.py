@@ -3,6 +3,7 @@
 from typing import Any
 
 import pytest
+from support.contention import contended
 from support.headline_rows import SERVER, SLOW, cut_of, summary_text
 
 import capray
@@ -35,7 +36,7 @@ class AlsoAnswersReadsLate(ForgetsToAnswerWrites):
 
 def simulate(policy: str, seed: int = 0, **fields: Any) -> capray.Record:
     scenario = {"policy": policy, "nodes": 3, "duration": "4s", "faults": [PARTITION], **fields}
-    return capray.simulate(scenario, seed)
+    return capray.simulate(contended(scenario), seed)
 
 
 def outcome(record: capray.Record) -> str:

@@ -14,7 +14,8 @@ def manifest(over=None, base=None, **settings):
         {"label": "slow", "policy": "zookeeper", "settings": {"tick_time": "9s"}},
     ]
     grids = [{"nodes": [3], "durations": ["4s"], "over": over or {}}]
-    spec = {"name": "sweep", "variants": variants, "grids": grids, "base": base or {}}
+    base = {"workload": {"rate": 20}} | (base or {})
+    spec = {"name": "sweep", "variants": variants, "grids": grids, "base": base}
     return {"kind": "sweep", "spec": spec}
 
 

@@ -218,7 +218,9 @@ def test_nan_is_not_a_disagreement_but_nan_against_a_number_is() -> None:
 
 def test_choosing_a_sample_leaves_the_global_random_generator_alone() -> None:
     state = random.getstate()
-    assert pick_cross_checked_jobs([(seed, Scenario(policy="abd"), seed) for seed in range(40)])
+    assert pick_cross_checked_jobs(
+        [(seed, Scenario(policy="abd").resolved(), seed) for seed in range(40)]
+    )
     assert random.getstate() == state
 
 

@@ -5,11 +5,11 @@ import warnings
 
 import pytest
 from support.command_line import run_cli
+from support.contention import contended
 
 import capray
 from capray.errors import InputError
 from capray.policies.abd.replica import Abd
-from capray.scenario.scenario import from_dict
 from capray.sweep.running import trial_cost
 from capray.sweep.running.trial_cost import estimate_cost, warn_about_large_trials
 
@@ -17,7 +17,7 @@ PARTITION = {"shape": "majority", "at": "10s", "for": "30s"}
 
 
 def scenario(policy, nodes, **fields):
-    return from_dict({"policy": policy, "nodes": nodes, "faults": [PARTITION], **fields})
+    return contended({"policy": policy, "nodes": nodes, "faults": [PARTITION], **fields})
 
 
 def notes_of(function, *arguments, **options):
@@ -145,7 +145,7 @@ def test_the_estimate_includes_the_wait_for_clients_with_a_low_rate():
         raw = {"policy": "abd", "nodes": 30, "duration": "40s", "until_settled": until_settled}
         raw["faults"] = [{"kind": "partition", "shape": "majority", "at": "10s", "for": "10s"}]
         return estimate_cost(
-            from_dict(raw | {"workload": {"total_rate": total_rate}}), {}
+            contended(raw | {"workload": {"total_rate": total_rate}}), {}
         ).memory_bytes
 
     assert memory(1, True) > 3 * memory(1, False)

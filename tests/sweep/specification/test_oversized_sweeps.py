@@ -47,9 +47,11 @@ def test_no_message_recommends_a_refused_option(monkeypatch, policy):
     monkeypatch.setattr(trial_cost, "_measure_traffic", lambda _, usual: usual)
     with refusing_options(["--set", "--total-rate"]):
         with pytest.raises(InputError) as error:
-            scenarios_of([1000], policy=policy)
+            scenarios_of([1000], policy=policy, rate=20, keys=5)
         with pytest.warns(InputWarning) as notes:
-            trial_cost.warn_about_large_trials(scenarios_of([200], policy=policy) * 100)
+            trial_cost.warn_about_large_trials(
+                scenarios_of([200], policy=policy, rate=20, keys=5) * 100
+            )
     assert len(notes) == 2
     assert "--" not in str([error.value, *(note.message for note in notes)])
 

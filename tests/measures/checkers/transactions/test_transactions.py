@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from support.contention import contended
 from support.recordings import TRANSACTIONS
 from support.transaction_histories import (
     KINDS,
@@ -251,7 +252,7 @@ def test_repeated_values_do_not_hide_a_reordered_session() -> None:
 
 
 def test_plain_reads_and_writes_are_checked_as_single_operation_transactions() -> None:
-    ops = capray.simulate({"policy": "abd", "nodes": 3, "duration": "2s"}).history
+    ops = capray.simulate(contended({"policy": "abd", "nodes": 3, "duration": "2s"})).history
     assert capray.check(ops, STRICT).status == "valid"
 
 
