@@ -22,6 +22,7 @@ from generators.stored_real_trials import (
     CASSANDRA_REAL,
     REAL,
     SCRIPT_RESULTS,
+    SMALL_REAL,
 )
 from msgspec.structs import replace
 
@@ -30,8 +31,9 @@ from capray.reports.pages.stored_answer import ANSWER
 from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.specification.selection import CAP_CLASSES
 
-# The real Cassandra servers had this setting, so the trials that are compared with them have it too.
-AS_IN_CASSANDRA_5_0_4 = "--set fd_max_interval=2000000s"
+# The real servers had these settings, so the trials that are compared with them have them too.
+AS_IN_CASSANDRA_5_0_4 = "--set fd_max_interval=2000000s --set hint_timers_drift=false"
+AS_IN_REAL_MYSQL = "--set max_connections=151 --set client_hosts=0,1,2"
 
 
 def rerun_sweeps() -> None:
@@ -58,7 +60,7 @@ def rerun_real_points() -> None:
     for real, cap_class in zip(sawtooth.REAL, CAP_CLASSES, strict=True):
         durations = ",".join(row["duration"] for row in Results(real).ordered())
         points = f"--policy {cap_class} --nodes 3 --durations {durations}"
-        settings = AS_IN_CASSANDRA_5_0_4 if cap_class.lower() == "ap" else ""
+        settings = {"ca": AS_IN_REAL_MYSQL, "ap": AS_IN_CASSANDRA_5_0_4}.get(cap_class.lower(), "")
         command = f"-m capray sweep {points} {settings} --seeds 16 --engine local"
         store_sweep(command, sawtooth.SIMULATED / real.name)
 
@@ -66,6 +68,9 @@ def rerun_real_points() -> None:
     store_sweep(
         f"-m capray sweep {points} --seeds 16 --engine local", SCRIPT_RESULTS[CASSANDRA_REAL]
     )
+
+    points = f"--policy ca,cp --nodes 3,21 --durations 5s,20s,60s {AS_IN_REAL_MYSQL}"
+    store_sweep(f"-m capray sweep {points} --seeds 16 --engine local", SCRIPT_RESULTS[SMALL_REAL])
 
     sweep = sweep_from_manifest(Results(REAL).manifest())
     variants = [it for it in sweep.variants if it.label in AS_MEASURED_LABELS]

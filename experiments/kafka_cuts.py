@@ -82,6 +82,7 @@ def _variant(real: RealMeasurement) -> Variant:
     ]
     patience = event.run_s - 50 if event.run_s > 200 else 65
     load = {
+        "rate": 20,  # The clients' own rates replace this one.
         "keys": 1,
         "deadline": f"{patience}s",
         "arrivals": "even" if setting.flow else "blocking",

@@ -62,8 +62,10 @@ STORES = (
     LockConfig("Cassandra, by lightweight transactions", "cassandra", QUORUM),
     LockConfig("Redis with Sentinel", "redis", {"down_after_us": 5 * SECOND}),
     LockConfig("Redlock, on five independent Redis", "capray.policies.redlock:Servers"),
-    LockConfig("PostgreSQL, an advisory lock", "postgres"),
-    LockConfig("PostgreSQL, SELECT ... FOR UPDATE", "postgres", both={"locks": "row"}),
+    LockConfig("PostgreSQL, an advisory lock", "postgres", {"standbys": []}),
+    LockConfig(
+        "PostgreSQL, SELECT ... FOR UPDATE", "postgres", {"standbys": []}, both={"locks": "row"}
+    ),
 )
 EVENTS: dict[str, dict[str, Any]] = {
     "the holder stands still": {"kind": "pause", "nodes": [HOLDER]},

@@ -63,7 +63,8 @@ CUT_US = 60_000_000  # The Omni-Paxos artifact uses partitions of 60, 120 and 24
 
 # The workload has only evenly spaced writes, so that some writes fall into each half second in
 # which a hub loses its leader.
-LOAD = {"quiet_us": 2_000_000, "workload": {"rate": 4, "read_share": 0.0, "arrivals": "even"}}
+WRITES = {"rate": 4, "read_share": 0.0, "arrivals": "even", "keys": 5}
+LOAD = {"quiet_us": 2_000_000, "workload": WRITES}
 
 
 def options(parser: ArgumentParser) -> None:

@@ -74,7 +74,7 @@ BASE: dict[str, Any] = {
     "link": LINK,
     "disk": "fsync-2ms",
     "quiet_us": SECOND,
-    "workload": {"keys": 5},
+    "workload": {"rate": 20, "keys": 5},
 }
 SHAPE_OF = {"leader_cut": "leader-minority", "follower_cut": "majority", "minority2": "0,1|2,3,4"}
 
@@ -95,7 +95,7 @@ SYSTEMS: dict[str, tuple[str, dict[str, Any]]] = {
     "zookeeper_1s": ("zookeeper", {**PHASE, "sessions": "shared"}),
     "zookeeper_sync": ("zookeeper", {**PHASE, "read_mode": "sync"}),
     "redis": ("redis", {"down_after": "5s", "quorum": 3}),
-    "postgres": ("postgres", {"rejoin": "rewind"}),
+    "postgres": ("postgres", {"standbys": [], "rejoin": "rewind"}),
 }
 # There is one key in each token range. Cassandra keeps the latency percentile for speculative retry
 # per table and coordinator. The real runs followed each other on the same table, so each run

@@ -67,10 +67,9 @@ NODES = 5
 
 # The partition topologies that leave the leader in the majority and in the minority.
 SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
-# By default, a client sends 20 requests per second to 5 keys, and half of them are reads. The links,
-# the disks and that workload are those of the real servers with which the report compares the trials.
-# After any change, the trials are not compared with those servers.
-WORKLOAD: dict[str, Any] = {}
+# The workload, the links and the disks are those of the real servers with which the report compares
+# the trials. After any change, the trials are not compared with those servers.
+WORKLOAD = {"rate": 20, "keys": 5}  # The rate is in requests per second and node.
 BASE: dict[str, Any] = {
     "link": {"floor_us": 60, "latency": {"shape": "exponential", "mean_us": 40}, "rto_us": 200_200},
     "disk": "fsync-2ms",
@@ -160,7 +159,7 @@ def sweep_of(
         name="zookeeper-minority",
         variants=tuple(variants),
         grids=tuple(grids),
-        base=BASE | ({"workload": WORKLOAD} if WORKLOAD else {}),
+        base=BASE | {"workload": WORKLOAD},
         at_us=10 * SECOND,
         after_us=20 * SECOND,
     )

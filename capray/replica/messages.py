@@ -184,6 +184,17 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         """Return a sentence for each accepted setting that is suspicious with `nodes` nodes."""
         return ()
 
+    def defaults_for_size(self, nodes: int) -> Mapping[str, Any]:
+        """Return the defaults that depend on the size of the cluster.
+
+        Args:
+            nodes: The number of nodes in the cluster.
+
+        Returns:
+            Values by field name. Each value applies unless the scenario gives that setting.
+        """
+        return {}
+
     def defaults_in_zones(self, zones: tuple[int, ...]) -> Mapping[str, Any]:
         """Return the defaults that differ in a cluster with availability zones.
 

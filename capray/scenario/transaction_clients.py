@@ -20,7 +20,7 @@ from capray.policies.clients.transactions.programs import PROGRAM_OF_WORK, why_u
 from capray.policies.clients.transactions.settings import ApplicationSettings
 from capray.policies.common.transactions.settings import Isolation, SessionSettings
 from capray.scenario.remote_clients import MOST, ClientGroup
-from capray.scenario.workload import ROWS_PER_TRANSACTION
+from capray.scenario.workload import CONTENDED_WORKLOAD, ROWS_PER_TRANSACTION, override_workload
 
 if TYPE_CHECKING:
     from capray.scenario.scenario import Scenario
@@ -59,6 +59,26 @@ def apply_setting_overrides(raw: Mapping[str, Any], given: Mapping[str, Any]) ->
         places = range(min(nodes, MOST // BESIDE_EACH))
         updated["clients"] = [{"beside": node, "count": BESIDE_EACH} for node in places]
     return updated
+
+
+def with_transaction_workload(raw: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a scenario's plain data with the rate and the keys of its transactions, if it has any.
+
+    An isolation level matters only if transactions conflict, so their workload starts from
+    `CONTENDED_WORKLOAD`.
+
+    >>> with_transaction_workload({"transactions": {"work": "transfers"}})["workload"]
+    {'rate': 20, 'keys': 5}
+    """
+    load, groups = raw.get("workload", {}), raw.get("clients")
+    tables = groups if isinstance(groups, (list, tuple)) else ()
+    has_library = any(
+        isinstance(group, dict) and group.get("library") in WITH_TRANSACTIONS.values()
+        for group in tables
+    )
+    if isinstance(load, dict) and (raw.get("transactions") or has_library):
+        return {**raw, "workload": override_workload(CONTENDED_WORKLOAD, load)}
+    return dict(raw)
 
 
 def resolve_client_groups(scenario: Scenario) -> tuple[ClientGroup, ...]:

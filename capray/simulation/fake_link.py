@@ -170,7 +170,7 @@ class FakeLink:
             nodes=self.nodes,
             link=Link(latency=Constant(self.latency_us)),
             disk=Constant(sync_us),
-            workload=Workload(rate=0, deadline_us=0),
+            workload=Workload(rate=0, keys=5, deadline_us=0),
             duration_us=NEVER_US,
             cut_mode="hold",
             scripted=True,

@@ -103,7 +103,7 @@ def _setup(story: Story, raw: Mapping[str, Any]) -> dict[str, Any]:
         **{name: raw[name] for name in PLACE if name in raw},
         "nodes": nodes,
         "settings": settings,
-        "workload": {"rate": 2 * WRITES_A_SECOND / nodes, **patience},
+        "workload": {"rate": 2 * WRITES_A_SECOND / nodes, "keys": 5, **patience},
     }
 
 

@@ -31,9 +31,9 @@ HINTS_REAL = ROOT / "results/real/hinted-handoff"
 OBSERVERS_REAL = ROOT / "results/real/observers"
 # Each result of `cap_tradeoff.py --engine real` has a simulated result with the same scenarios.
 SCRIPT_RESULTS = {
-    SMALL_REAL: QUICK_START,
+    SMALL_REAL: QUICK_START / "as-measured-ca-cp",
     CASSANDRA_REAL: QUICK_START / AS_MEASURED.name,
-    LARGE_REAL: QUICK_START,
+    LARGE_REAL: QUICK_START / "as-measured-ca-cp",
     OBSERVERS_REAL: QUICK_START,
     HINTS_REAL: HINTS,
 }

@@ -92,5 +92,5 @@ def test_a_trial_that_exceeds_the_free_memory_does_not_start(refusal, monkeypatc
 
 
 def test_a_long_fault_is_refused_with_its_longest_duration(refusal):
-    error = refusal("run redis --engine local --partition leader-minority --for 1000h")
-    assert "for: '1000h' is not accepted; it takes at most 199969s" in error
+    error = refusal("run redis --engine local --partition leader-minority --for 1000h --rate 20")
+    assert "for: '1000h' is not accepted; it takes at most 199957s" in error

@@ -61,8 +61,8 @@ EDITS = {
     ),
     "zookeeper_minority": (
         "--tick-time 1s --sync-limit 2 --variant follower_cut",
-        "WORKLOAD: dict[str, Any] = {}",
-        'WORKLOAD: dict[str, Any] = {"rate": 2}',
+        'WORKLOAD = {"rate": 20, "keys": 5}',
+        'WORKLOAD = {"rate": 2, "keys": 5}',
         "workload.rate (20 and 2).",
     ),
     "repair_ablation": (

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 from support.command_line import run_cli
 
-from capray import Grid, InputError, Scenario, Sweep, Variant, read_config
+from capray import Grid, InputError, Sweep, Variant, read_config
 from capray.errors import InputWarning
 from capray.explaining.trial.placements import describe_sampling
 from capray.policies import POLICIES
@@ -81,6 +81,14 @@ def test_an_isolated_cassandra_node_serves_its_reads_at_one():
         ("mysql", 6, 3, {}, "failover_tool_node", -1),
         ("mysql", 6, [4, 2], {}, "failover_tool_node", 3),
         ("mysql", 7, 3, {}, "client_hosts", (0, 1, 2)),
+        ("mysql", 7, 3, {}, "client_discovery", True),
+        ("mysql", 7, 3, {"client_hosts": [0, 1, 2]}, "client_discovery", False),
+        ("patroni", 7, 3, {}, "client_hosts", (0, 1, 2)),
+        ("patroni", 7, 3, {}, "client_discovery", True),
+        ("patroni", 7, 3, {"standbys": [3, 4]}, "client_hosts", ()),
+        ("postgres", 4, 0, {"server": 2}, "all_standbys", (0, 1, 3)),
+        ("postgres", 4, 0, {"standby": 3}, "all_standbys", (3,)),
+        ("postgres", 4, 0, {"standbys": "none"}, "all_standbys", ()),
         ("mysql", 7, 3, {"client_hosts": "none"}, "client_hosts", ()),
         ("mysql", 7, 3, {"replication": "group"}, "client_hosts", ()),
         ("cloudnativepg", 7, 3, {}, "control_plane", 5),
@@ -105,28 +113,6 @@ def test_a_digest_follows_the_trial_and_not_its_spelling():
 
     assert digest() == digest(strategy="network_topology", num_tokens=16, past_reads=1000)
     assert len({digest(), digest(strategy="simple"), digest(past_reads=0)}) == 3
-
-
-@pytest.mark.parametrize(
-    ("policy", "nodes", "workload", "keys"),
-    [
-        ("cassandra", 3, Workload(), 5),
-        ("cassandra", 4, Workload(), 100),
-        ("cassandra", 4, Workload(rate=2), 100),
-        ("cassandra", 4, Workload(keys=5), 5),
-        ("dynamo", 5, Workload(), 100),
-        ("kafka", 9, Workload(), 9),
-        ("etcd", 9, Workload(), 5),
-    ],
-)
-def test_a_ring_gets_enough_keys_unless_their_number_is_given(policy, nodes, workload, keys):
-    assert Scenario(policy=policy, nodes=nodes, workload=workload).resolved().workload.keys == keys
-
-
-def test_a_sweep_chooses_one_number_of_keys():
-    variants = variant("etcd"), variant("cassandra"), variant("abd", workload={"keys": 2})
-    assert [it.workload.keys for it in scenarios_of(*variants, nodes=(3, 5))] == [100, 100, 2] * 2
-    assert [it.workload.keys for it in scenarios_of(*variants, nodes=(3,))] == [5, 5, 2]
 
 
 def test_a_subclass_has_the_client_library_of_its_parent():
@@ -166,7 +152,7 @@ def test_the_summary_names_the_release(monkeypatch, capsys):
 
 def test_a_saved_story_keeps_its_defaults():
     raw = {"policy": "etcd", "steps": "1s read x at A"}
-    assert tomllib.loads(story_toml(story_from_dict(raw)))["defaults_revision"] == 1
+    assert tomllib.loads(story_toml(story_from_dict(raw)))["defaults_revision"] == 2
     older = story_from_dict(raw | {"defaults_revision": 0})
     saved = story_from_dict(tomllib.loads(story_toml(older)))
     assert saved.scenario().policy_settings.version == "3.4"

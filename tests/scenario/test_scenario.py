@@ -151,7 +151,7 @@ def test_the_transport_defaults_to_the_policys_unless_the_link_overrides_the_def
         ),
         ("workload = 3", "scenario.workload: 3 is not accepted; it takes a table"),
         (
-            'duration = "100000d"',
+            'duration = "100000d"\nworkload = { rate = 20, keys = 5 }',
             (
                 "duration: '100000d' is not accepted; it takes at most 199999s, because a trial has at "
                 "most 20,000,000 operations, and this one has 100 requests per second (5 clients x 20) "
@@ -170,11 +170,11 @@ def test_the_transport_defaults_to_the_policys_unless_the_link_overrides_the_def
             "for: '4h' is not accepted; it takes at most 9969s",
         ),
         (
-            "nodes = 300\nworkload = { keys = 100000 }",
+            "nodes = 300\nfinal_reads = true\nworkload = { keys = 100000 }",
             "workload.keys: 100000 is not accepted; it takes at most 66666 unless final_reads is",
         ),
         (
-            'nodes = 100\nduration = "1h"\nworkload = { keys = 100000, rate = 30 }',
+            'nodes = 100\nduration = "1h"\nfinal_reads = true\nworkload = { keys = 100000, rate = 30 }',
             "duration: '1h' is not accepted; it takes at most 3333s",
         ),
         ("nodes = -3", "nodes: -3"),
@@ -306,7 +306,7 @@ SAME: list[tuple[str, str]] = [
     ("", "nodes = 5"),
     ("", 'link = "lan"'),
     ("", 'disk = "ssd"\nquiet = "5s"\ncut_mode = "policy"'),
-    ("", "[workload]\nrate = 20.0\nkeys = 5"),
+    ("", "[workload]\ntotal_rate = 24.0\nkeys = 250"),
     ("", 'settings = { patience = "500ms", level = "ONE" }'),
     ('settings = { patience = "1s" }', "settings = { patience_us = 1000000 }"),
     (

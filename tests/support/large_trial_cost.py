@@ -14,8 +14,6 @@ import time
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
-from msgspec.structs import replace
-
 import capray
 from capray.errors import TrialFailure, TrialsFailed
 from capray.ray_actors.jobs.trial_jobs import run_local
@@ -23,12 +21,8 @@ from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.running.trial_rows import make_row_builder
 
 EXPERIMENT = Path(__file__).parents[2] / "experiments" / "cap_tradeoff.py"
-# The start of each configuration's label in the experiment, and its additional settings.
-DATABASES = {
-    "MySQL without failover": {"max_connections": 2000},
-    "ZooKeeper": {},
-    "Cassandra ONE": {},
-}
+# The start of each configuration's label in the experiment.
+DATABASES = ("MySQL without failover", "ZooKeeper", "Cassandra ONE")
 
 
 def measure_trial(database: str, nodes: int) -> str:
@@ -37,7 +31,7 @@ def measure_trial(database: str, nodes: int) -> str:
     [variant] = (it for it in sweep.variants if it.label.startswith(database))
     sweep = capray.Sweep(
         name="cost",
-        variants=[replace(variant, settings=variant.settings | DATABASES[database])],
+        variants=[variant],
         grids=[capray.Grid(nodes=[nodes], durations=["60s"])],
         base=sweep.base,
         at="5s",

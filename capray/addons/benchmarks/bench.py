@@ -59,7 +59,7 @@ def simpy_rate(simpy: type[SimpyCluster], load_us: float, seed: int) -> float:
 
 def memory_figures() -> Iterator[Figure]:
     """Yield the memory per trial and node, measured on 8 Cassandra trials that have run to the end."""
-    settings, load = {"replication_factor": 5}, {"rate": 2}
+    settings, load = {"replication_factor": 5}, {"rate": 2, "keys": 5}
     faults = [{"shape": "majority", "at": "5s", "for": "20s"}]
     raw = {"policy": "cassandra", "settings": settings, "nodes": 5, "workload": load}
     scenario = from_dict({**raw, "faults": faults})

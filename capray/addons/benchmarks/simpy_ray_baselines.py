@@ -365,7 +365,7 @@ def quorum_scenario(nodes: int = 5, load: str = "1s", rate: float = RATE) -> Sce
             "disk": "memory",
             "duration": load,
             "quiet": "0s",
-            "workload": {"rate": rate, "deadline": "100ms"},
+            "workload": {"rate": rate, "keys": 5, "deadline": "100ms"},
         }
     )
 

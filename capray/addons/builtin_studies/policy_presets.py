@@ -11,7 +11,12 @@ ETCD_LEASE_READS: Settings = {"read_only_option": "lease"}
 # The releases and the state of the real servers that capray's validation has measured.
 AS_MEASURED: dict[str, Settings] = {
     "etcd": {"version": "3.4"},
-    "cassandra": {"num_tokens": 1, "past_reads": 0, "fd_max_interval_us": 2_000_000_000_000},
+    "cassandra": {
+        "num_tokens": 1,
+        "past_reads": 0,
+        "fd_max_interval_us": 2_000_000_000_000,
+        "hint_timers_drift": False,
+    },
 }
 SENTINEL: Settings = {"down_after": "2s", "failover_timeout": "10s"}
 # For a PostgreSQL standby.

@@ -19,6 +19,7 @@ from capray.addons.choose.yearly_cost import validate_frequencies
 from capray.common.plain_data import Raw
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies import load
+from capray.policies.common.ring_sampling import ENOUGH_KEYS
 from capray.policies.display_names import policy_name
 from capray.scenario.named_faults import (
     FaultProfile,
@@ -30,12 +31,12 @@ from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.transaction_clients import PREFIX, apply_setting_overrides
 from capray.scenario.unused_settings import describe_hidden_settings, reason_unused
+from capray.scenario.workload import CONTENDED_WORKLOAD, RATE_FIELDS
 
 # Maps settings to the values to try. Settings that vary together are separated by spaces.
 SettingsToVary = Mapping[str, tuple[str, ...]]
 # The default number of requests per trial, which is enough to compare percentages.
 REQUESTS = 4_000
-MOST_A_SECOND = 20  # A scenario's default request rate per client, which is never exceeded.
 MOST = 60  # The most candidates that are accepted, because more would take hours.
 MOST_CHOICES = 8  # `--vary NAME` tries all values of a setting that has at most this many
 OF_THE_CLUSTER = ("nodes", "link", "disk")  # The scenario fields that can be varied like settings.
@@ -118,7 +119,7 @@ def split_by_cluster(question: TuningQuestion) -> list[tuple[dict[str, str], Tun
 
 
 def fill_question_defaults(question: TuningQuestion) -> TuningQuestion:
-    """Return the question with default faults and a default request rate if it has none.
+    """Return the question with default faults and a default workload if it has none.
 
     Raises InputError for a regional fault in a cluster without regions.
     """
@@ -143,24 +144,43 @@ def fill_question_defaults(question: TuningQuestion) -> TuningQuestion:
         _baseline_scenario(cluster._replace(faults=faults), cluster.stores[0])
         for cluster in singles
     ]
-    rate = REQUESTS * 1e6 / max(cluster.nodes * cluster.load_us for cluster in plain)
+    workload = _default_workload(plain, [it._replace(faults=faults) for it in singles])
     first, *beside = (
-        _at_rate(cluster._replace(faults=faults), rate) for cluster in (question, *question.beside)
+        with_workload_defaults(cluster._replace(faults=faults), workload)
+        for cluster in (question, *question.beside)
     )
     return first._replace(beside=tuple(beside))
 
 
-def _at_rate(question: TuningQuestion, rate: float) -> TuningQuestion:
-    """Lower the request rate to about `rate` per second.
+def _default_workload(baselines: Sequence[Scenario], clusters: Sequence[TuningQuestion]) -> Raw:
+    """Return the rate and the number of keys of all candidates, which must expose their anomalies.
 
-    The question is unchanged if the user has set a rate, or if `rate` is not below the default.
+    This is `CONTENDED_WORKLOAD`, with two exceptions. Its rate is lowered so that a trial has about
+    `REQUESTS` requests, and keys are added while their placement would decide a candidate's result.
     """
+    rate = REQUESTS * 1e6 / max(it.nodes * it.load_us for it in baselines)
+    scenarios = [
+        candidate.scenario
+        for cluster in clusters
+        for policy in cluster.stores
+        for candidate in _candidates_for_policy(cluster, policy, by_itself=len(clusters) == 1)
+    ]
+    keys = CONTENDED_WORKLOAD["keys"]
+    while keys < ENOUGH_KEYS and any(
+        it.profile.sampling_warning(it.policy_settings, it.nodes, keys) for it in scenarios
+    ):
+        keys += 1
+    return {"rate": min(float(f"{rate:.1g}"), CONTENDED_WORKLOAD["rate"]), "keys": keys}
+
+
+def with_workload_defaults(question: TuningQuestion, defaults: Raw) -> TuningQuestion:
+    """Add the fields of a workload that the user has not set, to the trials and their commands."""
     load = question.raw.get("workload", {})
-    if "rate" in load or "total_rate" in load or rate >= MOST_A_SECOND:
-        return question
-    rate = float(f"{rate:.1g}")
-    raw = {**question.raw, "workload": {**load, "rate": rate}}
-    return question._replace(raw=raw, typed=(*question.typed, "--rate", f"{rate:g}"))
+    given = {*load} if RATE_FIELDS.isdisjoint(load) else {*load, *RATE_FIELDS}
+    added = {name: value for name, value in defaults.items() if name not in given}
+    options = [word for name, value in added.items() for word in (f"--{name}", f"{value:g}")]
+    raw = {**question.raw, "workload": {**load, **added}}
+    return question._replace(raw=raw, typed=(*question.typed, *options))
 
 
 def _scenario(question: TuningQuestion, policy: str, settings: Mapping[str, str]) -> Scenario:

@@ -11,7 +11,13 @@ from functools import lru_cache
 
 import msgspec
 
-from capray.addons.choose.question import Candidate, TuningQuestion, default_settings_to_vary
+from capray.addons.choose.question import (
+    Candidate,
+    TuningQuestion,
+    default_settings_to_vary,
+    fill_question_defaults,
+    with_workload_defaults,
+)
 from capray.addons.choose.recommended_settings import (
     ConfigSnippet,
     Recommendation,
@@ -35,8 +41,10 @@ from capray.addons.configs.table_of_faults.requirements import (
     with_risks_of_faults,
 )
 from capray.addons.configs.table_of_faults.usual_faults import leader_word
+from capray.addons.configs.table_of_faults.worst_cases import count_needed_keys, preview_faults
 from capray.common.theme import format_duration, join_names
 from capray.errors import InputError, InputWarning
+from capray.scenario.named_faults import apply_fault_profiles
 from capray.scenario.scenario import Scenario, from_dict
 
 CURRENT = " (current)"
@@ -74,6 +82,19 @@ def start_from_config(question: TuningQuestion, overridden: Collection[str]) -> 
     pinned = {name: values[name] for name, choices in usual.items() if len(choices) == 1}
     raw = {**question.raw, "settings": pinned | question.raw["settings"]}
     return question._replace(raw=raw, vary=vary, config=config)
+
+
+def with_worst_placement(question: TuningQuestion) -> TuningQuestion:
+    """Give all candidates a key for each way in which the faults can divide a key's replicas.
+
+    Configuration files do not say where a key is stored, so the result must not depend on a few
+    lucky placements. A number of keys that the user gave is kept.
+    """
+    filled = fill_question_defaults(question)
+    raw = apply_fault_profiles(filled.raw, filled.faults) if filled.faults else filled.raw
+    scenario = _current_scenario(filled._replace(raw=raw))
+    keys = count_needed_keys(scenario, preview_faults(scenario, question.seed))
+    return with_workload_defaults(question, {"keys": max(keys, scenario.workload.keys)})
 
 
 def with_current_candidate(

@@ -363,8 +363,8 @@ class Node:
                 await self._send_final_reads()
 
     async def _send_final_reads(self) -> None:
-        """Read every key in batches, because hundreds of simultaneous reads would time out."""
-        keys, due_us = self.client.key_names, self.scenario.final_us
+        """Read the keys in batches, because hundreds of simultaneous reads would time out."""
+        keys, due_us = self.scenario.final_keys(self.number), self.scenario.final_us
         for sent, key in enumerate(keys):
             has_time = due_us < self.scenario.final_us + FINAL_BATCHES_US
             if sent and sent % FINAL_READS_AT_ONCE == 0 and has_time:

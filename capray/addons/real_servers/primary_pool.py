@@ -33,10 +33,16 @@ class PrimaryPool[Connection]:
         `connect` must raise an error if the host is read-only. Both timeouts count from the start
         of a request.
         """
-        self._hosts, self._connect, self._is_broken, self._close = hosts, connect, is_broken, close
+        self._hosts = list(hosts)
+        self._connect, self._is_broken, self._close = connect, is_broken, close
         self._connect_s, self._query_s = connect_timeout_us / 1e6, query_timeout_us / 1e6
         self._first = 0  # The index of the host at which the next search starts.
         self._idle: list[Connection] = []
+
+    def add_host(self, host: str) -> None:
+        """Append an address to the hosts that the pool tries, unless it is already listed."""
+        if host not in self._hosts:
+            self._hosts.append(host)
 
     @asynccontextmanager
     async def borrow(self) -> AsyncIterator[Connection]:

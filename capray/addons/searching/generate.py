@@ -49,7 +49,8 @@ from capray.scenario.fault_kinds import (
 from capray.scenario.faults import Fault
 from capray.scenario.parse_settings import settings_of
 from capray.scenario.scenario import Scenario, from_dict
-from capray.scenario.zones import nodes_in_zones
+from capray.scenario.workload import CONTENDED_WORKLOAD, override_workload
+from capray.scenario.zones import defaults_in_cluster, nodes_in_zones
 
 LENGTHS_S = (6, 12, 24, 48)  # The possible durations of the workload.
 OPERATIONS = 100  # The approximate number of requests in a trial.
@@ -127,9 +128,11 @@ def build_search_space(
 ) -> SearchSpace:
     """Build the search space for a policy, the fixed fields `base` and the fault `kinds`.
 
-    `loads` sets the fields `locks` and `transacts`. Raises InputError if the settings are valid for
-    no cluster size.
+    `loads` sets the fields `locks` and `transacts`. A workload in `base` extends
+    `CONTENDED_WORKLOAD`. Raises InputError if the settings are valid for no cluster size.
     """
+    if isinstance(load := base.get("workload"), dict):
+        base = {**base, "workload": override_workload(CONTENDED_WORKLOAD, load)}
     adds_members = any(kind_named(it).adds_member for name in kinds for it in _choices(name))
     if adds_members and (safe_joins := guarantees_of(profile_of_settings(policy)).safe_joins):
         base = {**base, "settings": {**safe_joins, **base.get("settings", {})}}
@@ -142,21 +145,26 @@ def build_search_space(
     return plan
 
 
+def _problems(policy: type[Replica], given: Raw, nodes: int) -> list[str]:
+    """Return an error message for each of the settings `given` that is invalid on `nodes` nodes."""
+    defaults = defaults_in_cluster(settings_of(policy, given), 0, nodes)
+    return settings_of(policy, {**defaults, **given}).problems(nodes)
+
+
 def _plan_for(
     policy: type[Replica], base: Raw, kinds: Sequence[str], for_good: bool
 ) -> SearchSpace:
-    settings = settings_of(policy, base.get("settings", {}))
+    given = base.get("settings", {})
+    settings = settings_of(policy, given)
     if total := nodes_in_zones(base.get("zones")):
         base = {"nodes": total, **base}
     zones = site_count(base.get("zones", 0))
     usual = [nodes for nodes in SIZES if nodes >= zones] or [zones]
     sizes = [base["nodes"]] if "nodes" in base else usual
-    complaints = {nodes: settings.problems(nodes) for nodes in sizes}
+    complaints = {nodes: _problems(policy, given, nodes) for nodes in (*sizes, *MORE)}
     fitting = tuple(nodes for nodes in sizes if not complaints[nodes])
     if "nodes" not in base:  # Prefer sizes that suit the settings, such as three per data centre.
-        valid = [
-            nodes for nodes in (*sizes, *MORE) if nodes >= zones and not settings.problems(nodes)
-        ]
+        valid = [nodes for nodes in (*sizes, *MORE) if nodes >= zones and not complaints[nodes]]
         suitable = [nodes for nodes in valid if not any(settings.cluster_notes(nodes))]
         fitting = tuple(n for n in suitable if n in sizes) or tuple(suitable[:1]) or fitting
         fitting = fitting or tuple(valid[:1])
@@ -279,7 +287,7 @@ def vary_schedule(dice: Stream, plan: SearchSpace, schedule: Schedule) -> Schedu
         if {name.removesuffix("_us") for name in given}.isdisjoint(variant):
             varied = {**variant, **given}
             with suppress(InputError):  # The policy's own `Settings` may lack one of the names.
-                if not settings_of(load_policy(raw["policy"]), varied).problems(raw["nodes"]):
+                if not _problems(load_policy(raw["policy"]), varied, raw["nodes"]):
                     raw = {**raw, "settings": varied}
     return schedule._replace(raw=raw)
 

@@ -16,7 +16,6 @@ from capray.common.plain_data import Raw
 from capray.policies import load as load_policy
 from capray.replica import MS, SECOND
 from capray.scenario.fault_kinds import kind_named
-from capray.scenario.workload import Workload
 
 KEYS = "xyz"
 MOST = 300  # The most candidates that one call of `shrink` tests.
@@ -133,7 +132,7 @@ def _fewer_requests(schedule: Schedule) -> Iterator[Schedule]:
     if "requests" in schedule.raw:
         return
     for name in ("total_rate" if "total_rate" in load else "rate", "keys"):
-        current = load.get(name, getattr(Workload(), name))
+        current = load[name]
         for reduced in sorted({1, current // 2}):
             if 1 <= reduced < current:
                 yield _with(schedule, workload={**load, name: reduced})

@@ -224,7 +224,7 @@ def search_base_from_story(story: Story) -> Raw:
         "workload": {
             name: load_value
             for name, load_value in load.items()
-            if load_value != usual[name] or name in LOAD
+            if name in LOAD or load_value != usual[name]
         },
         "requests": list(msgspec.to_builtins(scenario.requests)),
         **({"clients": _groups(story)} if scenario.clients else {}),

@@ -91,6 +91,9 @@ class CassandraSettings(Settings, frozen=True):
         true since version 4.1.
     hints_flush_period: How often buffered hints are written to their files. The default is 10 s, as
         in cassandra.yaml.
+    hint_timers_drift: Whether the timers that flush and deliver hints have drifted apart, so that
+        the seed selects their gap on each node. Otherwise, the flush comes 1 s before the delivery,
+        as on a server that has just started. The default, true, was chosen for capray.
     hinted_handoff_throttle_bytes: The rate at which all other nodes together send hints to one
         node, in bytes per second. The value 0 means no limit. Cassandra calls it
         hinted_handoff_throttle. The default is 1024 KiB per second, as in cassandra.yaml.
@@ -218,7 +221,8 @@ class CassandraSettings(Settings, frozen=True):
             "num_tokens": 1,
             "past_reads": 0,
             "fd_max_interval_us": NO_LIMIT_US,
-        }
+        },
+        2: {"hint_timers_drift": False},
     }
 
     read_consistency: ReadLevel = "ONE"
@@ -276,6 +280,7 @@ class CassandraSettings(Settings, frozen=True):
     num_tokens: Annotated[int, Meta(ge=1, le=1536)] = 16  # DatabaseDescriptor.MAX_NUM_TOKENS
     zones_as_racks: bool = True
     join_as_seed: bool = True
+    hint_timers_drift: bool = True
 
     def defaults_in_zones(self, zones: tuple[int, ...]) -> dict[str, str]:
         """Spread each key's replicas over the zones, if the snitch reports them."""

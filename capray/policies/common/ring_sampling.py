@@ -5,14 +5,9 @@
 ENOUGH_KEYS = 100
 
 
-def enough_keys_on_ring(replicas: int, nodes: int) -> int:
-    """Return how many keys make their placement unimportant, or 0 if every node has every key."""
-    return ENOUGH_KEYS if replicas < nodes else 0
-
-
 def describe_too_few_keys(replicas: int, nodes: int, keys: int) -> str:
     """Return a warning if the placement of a few keys decides the availability, or else ""."""
-    if keys >= enough_keys_on_ring(replicas, nodes):
+    if keys >= ENOUGH_KEYS or replicas >= nodes:
         return ""
     subject = "the only key is" if keys == 1 else f"the {keys} keys are"
     return f"The result depends on where {subject} stored, so use at least {ENOUGH_KEYS} keys."

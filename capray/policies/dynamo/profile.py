@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, ClassVar
 
 from capray.policies.common.ring_sampling import (
     describe_too_few_keys,
-    enough_keys_on_ring,
 )
 from capray.replica.partition_facts import BOTH_SIDES_WRITE
 from capray.replica.profile import DatabaseProfile, Reaction
@@ -29,9 +28,6 @@ class Profile(DatabaseProfile):
         # A coordinator tries one silent node after another until its request expires.
         latest_us = timeout_us + settings.request_timeout_us
         return (Reaction("response timeout", ("response_timeout_us",), timeout_us, latest_us),)
-
-    def enough_keys(self, settings: DynamoSettings, nodes: int) -> int:
-        return enough_keys_on_ring(settings.replicas(nodes), nodes)
 
     def sampling_warning(self, settings: DynamoSettings, nodes: int, keys: int) -> str:
         return describe_too_few_keys(settings.replicas(nodes), nodes, keys)

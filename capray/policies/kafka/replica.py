@@ -24,8 +24,8 @@ the replicas of the topic partitions that a broker leads, and then holds a prefe
 Simplifications:
 
 - Transactions, consumer groups and compression are not modelled.
-- The topic partitions of the workload's first 100 keys exist when a trial starts, and the clients
-  know their leaders. Any other topic partition is created when a client first uses it.
+- The topic partitions of the workload's first 1,000 keys exist when a trial starts, and the
+  clients know their leaders. Any other topic partition is created when a client first uses it.
 - A broker's role, and thus the metric `leader_changes`, refers only to the first topic partition.
 - Records are never deleted by retention or compaction.
 - A produce request or a consumer's fetch names a single topic partition.

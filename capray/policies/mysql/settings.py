@@ -6,6 +6,7 @@ from typing import Annotated, Any, ClassVar, Literal
 from msgspec import Meta
 
 from capray.errors import Check, describe_failed_checks
+from capray.policies.common.client_hosts import check_client_hosts, list_one_host_in_each_zone
 from capray.policies.common.transactions.session_timeouts import (
     KEEPALIVE_COUNT,
     KEEPALIVE_IDLE_US,
@@ -95,9 +96,12 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         the server on its own node. The default, `primary`, was chosen for capray.
     client_hosts: The nodes among which the client on each node looks for a writable server, such
         as one node in each zone. If several replicas are the most advanced, the operator promotes
-        a listed one. The clients never find a primary that they do not list. The value `none` lists all
-        servers, and is the default, chosen for capray. With zones and a source that has replicas,
-        the default is the first node of each zone.
+        a listed one. The value `none` lists all servers, and is the default, chosen for capray. With
+        zones and a source that has replicas, the default is the first node of each zone.
+    client_discovery: Whether the client on each node also tries the source that its own node's
+        server knows, as if a service registry announced each promotion. Otherwise, the client never
+        finds a source that it does not list. The default, chosen for capray, is true in zones of
+        several nodes, unless the scenario lists nodes in `client_hosts`.
     client_timeout: How long the client on a node waits for a connection or a response before it
         closes the connection. The default, 1 s, was chosen for capray.
     """
@@ -139,6 +143,7 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
     routing: Literal["primary", "local-reads", "local"] = "primary"
     client_timeout_us: Time = 1_000_000
     client_hosts: tuple[int, ...] = ()
+    client_discovery: bool = False
 
     usual: ClassVar = {
         "promote_after replication": ("15s async", "15s semisync", "0s group"),
@@ -152,7 +157,10 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
             "0s BEFORE",
         ),
     }
-    former_defaults: ClassVar = {1: {"failover_tool_node": -1, "client_hosts": ()}}
+    former_defaults: ClassVar = {
+        1: {"failover_tool_node": -1, "client_hosts": ()},
+        2: {"client_discovery": False},
+    }
 
     def defaults_in_zones(self, zones: tuple[int, ...]) -> dict[str, Any]:
         """Keep the failover tool out of the source's zone, and list one host in each zone.
@@ -161,10 +169,9 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         """
         if self.replication not in ("async", "semisync"):
             return {}
-        hosts = tuple(map(zones.index, dict.fromkeys(zones)))
         return {
             "failover_tool_node": last_node_outside(zones[0], zones),
-            "client_hosts": hosts if len(hosts) < len(zones) else (),
+            **list_one_host_in_each_zone(self.client_hosts, zones),
         }
 
     @property
@@ -214,7 +221,4 @@ class MySqlSettings(SessionSettings, frozen=True, kw_only=True):
         yield "failover_tool_node", tool, -1 <= tool < nodes, accepts
         fits = mode != "none" or self.routing == "primary"
         yield "routing", self.routing, fits, "primary, because only node 0 runs a server"
-        hosts = self.client_hosts
-        servers = range(1 if mode == "none" else nodes)
-        accepts = f"different nodes that run a server, from 0 to {servers[-1]}"
-        yield "client_hosts", hosts, len(set(hosts).intersection(servers)) == len(hosts), accepts
+        yield check_client_hosts(self.client_hosts, range(1 if mode == "none" else nodes))

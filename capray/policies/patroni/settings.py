@@ -1,12 +1,13 @@
 """The settings of the `patroni` policy: Patroni's dynamic configuration, and PostgreSQL's own."""
 
 from collections.abc import Iterator
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from msgspec import Meta
 from msgspec.structs import replace
 
 from capray.errors import show_us
+from capray.policies.common.client_hosts import check_client_hosts, list_one_host_in_each_zone
 from capray.policies.postgres.server_settings import Check, ServerSettings, Time, are_distinct_nodes
 from capray.replica import SECOND as SECOND_US
 
@@ -63,8 +64,16 @@ class PatroniSettings(ServerSettings, frozen=True):
     full_disk: Which file cannot grow during the fault `disk-full`. With `table`, writes fail and the
         primary keeps its role. With `wal`, PostgreSQL panics, and Patroni fails over in version
         4.1.5 but not in 3.0.2. The default, `table`, was chosen for capray.
+    client_hosts: The nodes among which the client on each node looks for the primary. The value
+        `none` lists all servers, and is the default, chosen for capray. With zones and a server on
+        every node, the default is the first node of each zone.
+    client_discovery: Whether the client on each node also tries the primary that its own node's
+        server knows, as if a service registry announced each promotion. Otherwise, the client never
+        finds a primary that it does not list. The default, chosen for capray, is true in zones of
+        several nodes, unless the scenario lists nodes in `client_hosts`.
     """
 
+    former_defaults: ClassVar = {2: {"client_hosts": (), "client_discovery": False}}
     usual: ClassVar = {
         "ttl loop_wait retry_timeout": ("30s 10s 10s", "20s 5s 5s", "60s 10s 20s"),
         "synchronous_mode": ("false", "true"),
@@ -89,11 +98,19 @@ class PatroniSettings(ServerSettings, frozen=True):
     start_jitter_us: int = 1_000_000
     full_disk: Literal["table", "wal"] = "table"
     first_synchronous_standby: int = -1
+    client_hosts: tuple[int, ...] = ()
+    client_discovery: bool = False
 
     def servers(self, nodes: int) -> tuple[int, ...]:
         """Return the nodes that run PostgreSQL, the primary first. By default, all nodes do."""
         others = tuple(node for node in range(nodes) if node != self.server)
         return (self.server, *(self.all_standbys or others))
+
+    def defaults_in_zones(self, zones: tuple[int, ...]) -> dict[str, Any]:
+        """List one host in each zone, unless some nodes have no server to tell them the primary."""
+        if len(self.servers(len(zones))) < len(zones):
+            return {}
+        return list_one_host_in_each_zone(self.client_hosts, zones)
 
     def in_zones(self, zones: int) -> PatroniSettings:
         """Place three etcd members in different zones, unless `etcd` names the members.
@@ -110,6 +127,8 @@ class PatroniSettings(ServerSettings, frozen=True):
         yield from super().checks(nodes)
         accepts = f"distinct nodes from 0 to {nodes - 1}, or an empty list for all nodes"
         yield "etcd", are_distinct_nodes(self.etcd, nodes), accepts
+        name, _, fine, accepts = check_client_hosts(self.client_hosts, self.servers(nodes))
+        yield name, fine, accepts
         fine = self.synchronous_mode or not self.synchronous_mode_strict
         yield "synchronous_mode_strict", fine, "false unless synchronous_mode is true"
         standbys = self.servers(nodes)[1:] if self.synchronous_mode else ()

@@ -30,8 +30,9 @@ class ServerSettings(DiskSettings, frozen=True):
     server: The index of the node that starts as the primary. The default, 0, was chosen for capray.
     standby: The index of the node that runs a single standby. The default, chosen for capray, is
         -1, which names no node.
-    standbys: The nodes of several standbys, as an alternative to `standby`. The default, chosen for
-        capray, names no node.
+    standbys: The nodes of several standbys, as an alternative to `standby`. If neither is given,
+        every other node runs a standby, which was chosen for capray. With the policy `postgres`, the
+        value `none` leaves a single server.
     synchronous_commit: What a commit waits for. With `on`, `remote_apply` and `remote_write`, it
         waits until the synchronous standbys have flushed, replayed or written the commit. With
         `local`, it waits only for the primary's disk, and with `off` for nothing. The default is

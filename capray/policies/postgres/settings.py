@@ -49,10 +49,9 @@ class PostgresSettings(ServerSettings, frozen=True):
     usual: ClassVar = {
         "reconnect_attempts reconnect_interval": ("6 10s", "6 5s", "3 2s"),
         "synchronous": ("false", "true"),
-        "standby": ("1",),
         "promotion": ("automatic",),
     }
-    former_defaults: ClassVar = {1: {"rejoin": "rewind"}}
+    former_defaults: ClassVar = {1: {"rejoin": "rewind"}, 2: {"standbys": ()}}
 
     synchronous: bool = False
     synchronous_standby_names: str = ""
@@ -67,6 +66,12 @@ class PostgresSettings(ServerSettings, frozen=True):
     failover_timeout_us: int = 0
     after_promotion: Literal["wait", "alone", "async"] = "wait"
     conninfo_timeout_us: Time = 2_000_000
+
+    def defaults_for_size(self, nodes: int) -> dict[str, tuple[int, ...]]:
+        """Run a standby on every other node, unless `standby` names a single one."""
+        if self.standby >= 0:
+            return {}
+        return {"standbys": tuple(node for node in range(nodes) if node != self.server)}
 
     def priority(self, node: int) -> int:
         """Return the repmgr priority of `node`, which is 100 unless `priorities` is set."""

@@ -41,7 +41,8 @@ RULES = (
         "zones_as_racks", lambda _, scenario: not scenario.zones, "the cluster has no zones"
     ),
     Rule[CassandraSettings](
-        "max_hint_window hint_window_persistent hints_flush_period hinted_handoff_throttle_bytes",
+        "max_hint_window hint_window_persistent hints_flush_period hinted_handoff_throttle_bytes "
+        "hint_timers_drift",
         lambda settings, _: not settings.hinted_handoff,
         "hinted_handoff is false",
     ),

@@ -16,7 +16,7 @@ RULES = (
     ),
     Rule[MySqlSettings](
         "replica_net_timeout source_connect_retry source_retry_count promote_after "
-        "failover_tool_node failover_asks_replicas errant_transactions",
+        "failover_tool_node failover_asks_replicas errant_transactions client_discovery",
         lambda settings, _: settings.replication in ("none", "group"),
         "replication is neither async nor semisync",
     ),
@@ -33,9 +33,9 @@ RULES = (
         "replication is not group",
     ),
     Rule[MySqlSettings](
-        "client_timeout client_hosts",
+        "client_timeout client_hosts client_discovery",
         lambda settings, _: settings.routing == "local",
         "clients use only the server on their own node (routing is local)",
     ),
 )
-NODE_CLIENT_SETTINGS = ("client_hosts",)
+NODE_CLIENT_SETTINGS = ("client_hosts", "client_discovery")

@@ -3,4 +3,4 @@
 from capray.scenario.database_rules.postgres import SERVER_RULES
 
 RULES = SERVER_RULES
-NODE_CLIENT_SETTINGS = ("query_timeout", "standby_reads")
+NODE_CLIENT_SETTINGS = ("query_timeout", "standby_reads", "client_hosts", "client_discovery")

@@ -41,7 +41,7 @@ def describe_workload(load: OfferedLoad, key_noun: str = "key", total_of: int = 
     keys = format_count(load.keys, key_noun)
     requests = f"{rate} requests/s {scope}"
     if total_of and len(load.rates) == 1 and not (load.has_remote_clients or load.is_total):
-        requests = f"{float(f'{min(load.rates) * total_of:.3g}'):g} requests/s in total"
+        requests = f"{float(f'{min(load.rates) * total_of:.4g}'):g} requests/s in total"
     return requests, f"{reads} reads", keys, timeout
 
 

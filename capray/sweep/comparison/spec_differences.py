@@ -18,7 +18,8 @@ from capray.policies import POLICIES
 from capray.scenario.links import PRESETS, Link, extend_link
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario
-from capray.scenario.workload import Workload
+from capray.scenario.transaction_clients import with_transaction_workload
+from capray.scenario.workload import DEFAULT_TOTAL_RATE, RATE_FIELDS, Workload, override_workload
 from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
 from capray.sweep.specification.comparable_spec import (
     SELECTION_FIELDS,
@@ -27,7 +28,7 @@ from capray.sweep.specification.comparable_spec import (
     nested_differences,
 )
 from capray.sweep.specification.point_key import identify_duration
-from capray.sweep.specification.size_limit import OversizedSweep
+from capray.sweep.specification.size_limit import OversizedSweep, require_feasible_size
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.defaults import stored_scenario
 
@@ -64,14 +65,13 @@ class ResultParameters:
                 self.shared |= {name: spec.get(name) for name in ("variants", "grids")}
 
     def _read_points(self, sweep: Sweep) -> None:
-        keys = max((point.keys for point in points(sweep)), default=0)
+        require_feasible_size(sweep)
         for number, grid in enumerate(sweep.grids):
             self._places.append(set(product(grid.nodes, map(identify_duration, grid.durations))))
             corner = msgspec.structs.replace(
                 grid, nodes=grid.nodes[:1], durations=grid.durations[:1]
             )
-            for own in points(msgspec.structs.replace(sweep, grids=(corner,))):
-                point = msgspec.structs.replace(own, keys=keys)
+            for point in points(msgspec.structs.replace(sweep, grids=(corner,))):
                 label = point.variant.label
                 self.configurations.setdefault(point.line, []).append(label)
                 self._by_label.setdefault(label, {})[number] = _parameters_of(sweep, point)
@@ -142,10 +142,9 @@ def _parameters_of(sweep: Sweep, point: Point) -> Parameters:
 def _with_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return a scenario's fields with their defaults, including a built-in policy's settings."""
     scenario = {**_defaults_of(Scenario), "settings": {}, **given}
-    scenario["workload"] = _defaults_of(Workload) | scenario.get("workload", {})
-    if "total_rate" in scenario["workload"]:
-        scenario["workload"]["rate"] = "none"
-    scenario["workload"].setdefault("total_rate", "none")
+    defaults = _defaults_of(Workload) | {"total_rate": DEFAULT_TOTAL_RATE}
+    load = override_workload(defaults, with_transaction_workload(scenario).get("workload", {}))
+    scenario["workload"] = dict.fromkeys(sorted(RATE_FIELDS), "none") | load
     if scenario["policy"] in POLICIES:
         cluster = {name: scenario[name] for name in ("policy", "settings", "nodes", "zones")}
         # Another version of capray may have had other settings.

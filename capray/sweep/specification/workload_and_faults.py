@@ -13,6 +13,7 @@ from capray.record.record import FaultWindow
 from capray.scenario.remote_clients import ClientGroup
 from capray.scenario.scenario import from_dict
 from capray.scenario.toml_format import convert_units
+from capray.scenario.transaction_clients import with_transaction_workload
 from capray.scenario.workload import LEADER, Workload
 from capray.sweep.grid import Point, Sweep, build_scenario_dict
 
@@ -40,14 +41,16 @@ def build_offered_load(
     Each group in `clients` may override the request rate and the read fraction of `workload`.
     """
     groups = clients or [ClientGroup()]
-    rates = {workload.rate if each.rate is None else each.rate for each in groups}
+    total = workload.shared_rate
+    rate = workload.rate if total is None else total
+    is_total = total is not None and not any(each.rate for each in groups)
+    if total is not None and not is_total:
+        rate = total / max(1, sum(each.count for each in groups if each.rate is None))
+    rates = {rate} if is_total else {rate if it.rate is None else it.rate for it in groups}
     reads = {workload.read_share if each.read_share is None else each.read_share for each in groups}
-    load = OfferedLoad(
-        rates, reads, workload.keys, workload.deadline_us, bool(clients), transactions
+    return OfferedLoad(
+        rates, reads, workload.keys, workload.deadline_us, bool(clients), transactions, is_total
     )
-    if workload.total_rate is msgspec.UNSET:
-        return load
-    return load._replace(rates={workload.total_rate}, is_total=True)
 
 
 def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
@@ -55,7 +58,7 @@ def offered_load_of_point(sweep: Sweep, point: Point) -> OfferedLoad | None:
 
     The result is None if another version of capray stored fields that this version cannot read.
     """
-    raw = build_scenario_dict(sweep, point, 0)
+    raw = with_transaction_workload(build_scenario_dict(sweep, point, 0))
     try:
         workload = msgspec.convert(convert_units(raw.get("workload", {})), Workload)
         clients = msgspec.convert(raw.get("clients", ()), tuple[ClientGroup, ...])

@@ -20,7 +20,7 @@ import msgspec
 from capray.common.import_guard import SOURCES
 from capray.errors import InputError
 from capray.record.stored_records import is_real
-from capray.scenario.former_defaults import relative_to_first_defaults
+from capray.scenario.first_defaults import relative_to_first_defaults
 from capray.scenario.links import inline_sample_files
 from capray.sweep.grid import (
     Point,

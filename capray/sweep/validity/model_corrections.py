@@ -18,7 +18,7 @@ from capray.policies import POLICIES
 from capray.record.operation_kinds import LOCKS, READS
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.fault_kinds.nodes import DiskFull
-from capray.scenario.former_defaults import settings_at_revision
+from capray.scenario.first_defaults import settings_at_revision
 from capray.scenario.scenario import Scenario
 from capray.simulation.net.settling import LIMIT_US
 from capray.sweep.specification.axes import is_field_of_link
@@ -432,6 +432,12 @@ CORRECTIONS = (
         lambda scenario: (
             scenario.scripted and getattr(scenario.policy_settings, "rejoin", None) == "rewind"
         ),
+    ),
+    ModelCorrection(
+        15,
+        ("kafka",),
+        "The topic partitions of up to 1,000 keys now exist at the start, instead of only 100.",
+        lambda scenario: scenario.workload.keys > 100 and any(scenario.rates),
     ),
 )
 # This correction changes the scenarios themselves, so only a sweep's specification shows whether it

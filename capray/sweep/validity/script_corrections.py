@@ -31,6 +31,8 @@ class ScriptCorrection(NamedTuple):
 CORRECTIONS = (
     ScriptCorrection(1, "*partition-sweep*", "until_settled", "false", "true"),
     ScriptCorrection(2, "*", "faults*.shape", "majority", "leader-minority"),
+    ScriptCorrection(2, "*cap-tradeoff*", "settings.max_connections", "151", "5000"),
+    ScriptCorrection(2, "*cap-tradeoff*", "settings.client_hosts", "[[]0, 1, 2]", "[[]]"),
 )
 
 

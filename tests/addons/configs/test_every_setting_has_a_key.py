@@ -30,6 +30,7 @@ REASONS = {
             LAYOUT: "etcd",
             TRIAL: "kill_at start start_jitter full_disk first_synchronous_standby",
             FIXED: "promotion version",
+            CLIENT: "client_hosts client_discovery",
         },
     ],
     "cloudnativepg": [
@@ -43,7 +44,7 @@ REASONS = {
         {
             LAYOUT: "failover_asks_replicas",
             TRIAL: "failover_tool_node errant_transactions",
-            CLIENT: "routing client_timeout client_hosts",
+            CLIENT: "routing client_timeout client_hosts client_discovery",
         }
     ],
     "kafka": [
@@ -57,7 +58,7 @@ REASONS = {
         {
             LAYOUT: "strategy datacenters racks zones_as_racks",
             TRIAL: "stage_latency local_stage_latency first_read_latency past_reads past_age "
-            "past_read_timeouts anti_entropy_interval join_as_seed",
+            "past_read_timeouts anti_entropy_interval join_as_seed hint_timers_drift",
             CLIENT: "commit_consistency timestamps driver_own_reads",
             FIXED: "reads_sent_to gossip_interval",
             "The files name the seeds by addresses, which the model's nodes lack.": "seeds",

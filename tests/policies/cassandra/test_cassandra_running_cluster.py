@@ -4,13 +4,13 @@ from statistics import fmean
 
 import numpy as np
 import pytest
+from support.contention import contended
 
 import capray
 from capray.policies.cassandra.gossip import SAMPLES, ArrivalWindow
 from capray.policies.cassandra.gossip_in_arrays import ArrivalTable
 from capray.policies.cassandra.past_heartbeats import mean_heartbeat_interval_us
 from capray.replica import SECOND
-from capray.scenario.scenario import from_dict
 from capray.simulation.trial import Trial
 
 NEW_AND_UNLIMITED = {"past_reads": 0, "num_tokens": 1, "fd_max_interval": "1h"}
@@ -18,15 +18,21 @@ NEW_AND_UNLIMITED = {"past_reads": 0, "num_tokens": 1, "fd_max_interval": "1h"}
 
 def run(seed=0, **fields):
     scenario = {"policy": "cassandra", "nodes": 3, "workload": {"total_rate": 1}, **fields}
-    trial = Trial(from_dict({**scenario, "final_reads": False}), seed)
+    trial = Trial(contended({**scenario, "final_reads": False}), seed)
     trial.run_to_end()
     return [node.replica for node in trial.nodes]
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_hints_are_flushed_one_shadow_round_before_their_dispatch(seed):
-    for node in run(seed, duration="1s"):
+    for node in run(seed, duration="1s", settings={"hint_timers_drift": False}):
         assert node.hints.flush_phase - node.hints.dispatch_phase == SECOND
+
+
+def test_the_seed_selects_any_gap_between_the_timers_for_hints():
+    nodes = [node for seed in range(20) for node in run(seed, duration="1ms", quiet="0s")]
+    gaps_s = {(it.hints.flush_phase - it.hints.dispatch_phase) // SECOND % 10 for it in nodes}
+    assert gaps_s == set(range(10))
 
 
 @pytest.mark.repeats
@@ -106,6 +112,7 @@ def test_a_decommissioned_node_hands_over_its_hints_with_their_age(gc_grace, val
     ]
     scenario = {"policy": "cassandra", "nodes": 4, "faults": faults, "requests": requests}
     record = capray.simulate(
-        {**scenario, "settings": settings, "workload": {"rate": 0}, "duration": "301s"}, 0
+        contended({**scenario, "settings": settings, "workload": {"rate": 0}, "duration": "301s"}),
+        0,
     )
     assert [(op.type, op.result) for op in record.history if op.f == "read"] == [("ok", value)]

@@ -19,6 +19,7 @@ from capray.replica.random_streams import Stream
 from capray.replica.testing import FakeLink
 from capray.scenario.faults import Fault
 from capray.scenario.scenario import Scenario
+from capray.scenario.workload import Workload
 from capray.simulation.trial import simulate
 
 FULL = bool(os.environ.get("CAPRAY_FULL"))
@@ -514,7 +515,11 @@ def test_single_server_availability_in_a_partition_matches_real_postgresql() -> 
     cut = Fault(at_us=10 * S, for_us=10 * S, shape="0,1|2,3,4")
     history = simulate(
         Scenario(
-            policy="capray.policies.postgres.replica:Postgres", nodes=5, faults=(cut,)
+            policy="capray.policies.postgres.replica:Postgres",
+            nodes=5,
+            faults=(cut,),
+            settings={"standbys": []},
+            workload=Workload(rate=20, keys=5),
         ).resolved(),
         1,
     ).history
@@ -541,7 +546,7 @@ def test_single_server_availability_in_a_partition_matches_real_postgresql() -> 
         ({"server": 3}, "server"),
         ({"standby": 0}, "standby"),
         ({"standby": 9}, "standby"),
-        ({"standby": -1, "synchronous": True}, "standby"),
+        ({"standbys": [], "synchronous": True}, "standby"),
         ({"promote_at": "-1s"}, "promote_at"),
         ({"monitor_interval": "0s"}, "monitor_interval"),
     ],

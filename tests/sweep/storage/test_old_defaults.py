@@ -25,6 +25,7 @@ OLD = ROOT / "tests/data/version_0_14"
 SWEEP = ("sweep", "sweep.toml", "--out", "defaults", "--engine", "local")
 CASSANDRA = {"strategy": "simple", "num_tokens": 1, "past_reads": 0, "fd_max_interval": "2000000s"}
 REAL = ("cassandra", "etcd", "mysql")
+CASSANDRA["hint_timers_drift"] = False
 # The fields with which each configuration of sweep.toml states what it meant in version 0.14.0.
 RESTORED = {
     "cassandra": {"settings": CASSANDRA},
@@ -99,7 +100,7 @@ def test_a_check_names_each_changed_default(capray):
         "cassandra: past_reads now defaults to 1000 instead of 0.",
         "cassandra: strategy now defaults to network_topology instead of simple.",
         "etcd: version now defaults to 3.6 instead of 3.4.",
-        "etcd: workload.keys now defaults to 100 instead of 5.",
+        "etcd: workload.keys now defaults to 250 instead of 5.",
         "mysql: failover_tool_node now defaults to 2 instead of -1.",
         "cloudnativepg: control_plane now defaults to 2 instead of -1.",
         "postgres: rejoin now defaults to never instead of rewind.",

@@ -118,6 +118,7 @@ class RealRun(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
             return {**LOCAL, **self._lock_holder()}
         return {
             **measured_hosts(self.settings),
+            "workload": {"rate": 20, "keys": 5},
             "faults": self._faults(),
             **({"start_time": 0} if self.up_s else {}),  # `up_s` already includes the start.
             "requests": [PROBE] if "cut" in self.fault else [],

@@ -21,7 +21,7 @@ import asyncio
 import json
 import random
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from glob import escape, glob
 from itertools import cycle, islice
@@ -111,13 +111,18 @@ class Cassandra(Database):
         *("read_consistency", "write_consistency", "replication_factor", "read_repair"),
         *("speculative_retry", "hinted_handoff", "dynamic_snitch", "phi_convict_threshold"),
         *("num_tokens", "strategy", "racks", "zones_as_racks", "endpoint_snitch", "past_reads"),
-        "fd_max_interval_us",
+        *("fd_max_interval_us", "hint_timers_drift"),
         *(f"{name}_us" for name in DURATIONS),
     )
     last_write_wins = True
     _connecting: asyncio.Task[Any] | None = None
     _continued_reads: asyncio.Task[None] | None = None
     _last_timestamp = 0
+
+    @classmethod
+    def settings_for_cluster(cls, facts: Mapping[str, str]) -> dict[str, Any]:
+        """Return the state of the timers for hints, which have not drifted in a new server."""
+        return {"hint_timers_drift": False}
 
     def version_command(self) -> list[str]:
         return self._java("org.apache.cassandra.tools.GetVersion")

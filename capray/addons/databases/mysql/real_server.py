@@ -66,6 +66,9 @@ GROUP_SETTINGS = ("consistency", "autorejoin_tries", "exit_state_action", "paxos
 GROUP_TIMEOUTS = ("member_expel_timeout", "unreachable_majority_timeout")
 
 
+SOURCE = "select host from performance_schema.replication_connection_configuration where host != ''"
+
+
 class MySql(Database):
     """One MySQL server, and a client that looks for the writable server."""
 
@@ -81,7 +84,7 @@ class MySql(Database):
     operator_actions = ("switchover",)
     supported_settings = (
         *("replication", "promote_after_us", "errant_transactions", "client_timeout_us"),
-        "client_hosts",
+        *("client_hosts", "client_discovery"),
         "failover_tool_node",
         *("max_connections", "replica_net_timeout_us", "rpl_semi_sync_source_timeout_us"),
         *("rpl_semi_sync_source_wait_point", "rpl_semi_sync_source_wait_for_replica_count"),
@@ -204,6 +207,10 @@ class MySql(Database):
 
     async def role(self) -> str:
         [(is_read_only,)] = await self._ask_locally("select @@read_only")
+        if self.settings.client_discovery:
+            own = [(self.address(self.node),)]
+            for (source,) in await self._ask_locally(SOURCE) if is_read_only else own:
+                self._pool.add_host(source)
         return "follower" if is_read_only else "leader"
 
     async def read_log(self, start: int) -> list[LogEntry]:

@@ -52,6 +52,9 @@ TIMEOUTS = ("ttl", "loop_wait", "retry_timeout")
 MODES = ("synchronous_mode", "synchronous_mode_strict", "failsafe_mode")
 
 
+UPSTREAM = "select sender_host from pg_stat_wal_receiver where sender_host is not null"
+
+
 async def _connect(host: str, port: int = PORT) -> Any:
     import asyncpg
 
@@ -86,6 +89,7 @@ class Patroni(Database):
         *(f"{name}_us" for name in TIMEOUTS),
         *MODES,
         *("etcd", "use_pg_rewind", "query_timeout_us", "connect_timeout_us"),
+        *("client_hosts", "client_discovery"),
     )
     client_port = PORT
     operator_actions = ("switchover", "postgres")
@@ -230,6 +234,10 @@ class Patroni(Database):
 
     async def role(self) -> str:
         [(is_standby,)] = await self._ask_locally("select pg_is_in_recovery()")
+        if self.settings.client_discovery:
+            own = [(self.address(self.node),)]
+            for (primary,) in await self._ask_locally(UPSTREAM) if is_standby else own:
+                self._pool.add_host(primary)
         return "follower" if is_standby else "leader"
 
     async def read_log(self, start: int) -> list[LogEntry]:
@@ -254,7 +262,7 @@ class Patroni(Database):
             closing.add(task := asyncio.create_task(cancel_and_close(connection)))
             task.add_done_callback(closing.discard)
 
-        hosts = [self.address(node) for node in range(self.nodes)]
+        hosts = [self.address(node) for node in self.settings.client_hosts or range(self.nodes)]
         timeouts = self.settings.connect_timeout_us, self.settings.query_timeout_us
         return PrimaryPool(hosts, _connect_to_primary, _is_closed, close, *timeouts)
 

@@ -41,7 +41,10 @@ WITHOUT_FAILOVER = dict.fromkeys(
     Claim("linearizable", SOURCES["PG_NO_FAILOVER"]),
 )
 ONE_SERVER = LadderConfig(
-    "postgres", "postgres", {}, {OTHER_FAULTS: Claim("linearizable", SOURCES["ONE_COPY"])}
+    "postgres",
+    "postgres",
+    {"standbys": []},
+    {OTHER_FAULTS: Claim("linearizable", SOURCES["ONE_COPY"])},
 )
 ASYNCHRONOUS = LadderConfig(
     "postgres, asynchronous standby",
@@ -55,19 +58,15 @@ SYNCHRONOUS = LadderConfig(
     {"standby": 3, "synchronous": True, "after_promotion": "alone", **PROMOTED},
     {OTHER_FAULTS: Claim("none", SOURCES["PG_SYNC"]), **WITHOUT_FAILOVER},
 )
-DOCUMENTED = (
-    ONE_SERVER,
-    ASYNCHRONOUS,
-    SYNCHRONOUS,
-    # A partition of the followers isolates nodes 1 and 2, so the standby (node 3) still reaches its
-    # primary (node 0).
-    LadderConfig(
-        "postgres, reads at the standby",
-        "postgres",
-        {"standby": 3, "standby_reads": True},
-        {OTHER_FAULTS: Claim("monotonic-reads", SOURCES["PG_STANDBY"])},
-    ),
+# A partition of the followers isolates nodes 1 and 2, so the standby (node 3) still reaches its
+# primary (node 0).
+STANDBY_READS = LadderConfig(
+    "postgres, reads at the standby",
+    "postgres",
+    {"standby": 3, "standby_reads": True},
+    {OTHER_FAULTS: Claim("monotonic-reads", SOURCES["PG_STANDBY"])},
 )
+DOCUMENTED = (ONE_SERVER, ASYNCHRONOUS, SYNCHRONOUS, STANDBY_READS)
 
 
 class Guarantees(DatabaseGuarantees):
@@ -87,6 +86,8 @@ class Guarantees(DatabaseGuarantees):
         commit = settings.synchronous_commit
         loses = may_lose_writes("PostgreSQL 15 manual, synchronous_commit and fsync")
         claims = dict(closest.claims)
+        if settings.standby_reads and closest.name == ONE_SERVER.name:
+            claims = dict(STANDBY_READS.claims)
         if settings.promotion == "automatic" and closest.name == ONE_SERVER.name:
             # With `standbys`, the single server can be the closest, although it has no failover.
             with_failover = ASYNCHRONOUS if settings.names is None else SYNCHRONOUS

@@ -260,7 +260,7 @@ def without_expectation(scene: Scene) -> Scene:
 def with_steps(story: Story, scenes: Sequence[Scene], overrides: Mapping[str, Any] = {}) -> Story:
     """Return the story with the steps `scenes` and the scenario fields in `overrides`.
 
-    A story without a background workload does not gain one.
+    The story neither gains nor loses a background workload.
     """
     steps = read_steps([scene.line for scene in scenes])
     if story.scenario().keeps_logs:
@@ -269,9 +269,10 @@ def with_steps(story: Story, scenes: Sequence[Scene], overrides: Mapping[str, An
     if steps != story.steps and steps and steps[-1].at_us >= story.scenario().duration_us:
         setup.pop("duration", None)  # The new steps continue beyond the story's end.
     changed = msgspec.structs.replace(story, steps=steps, setup={**setup, **overrides})
-    if changed.asks_load() and not story.asks_load():
-        no_workload = override_workload(changed.setup.get("workload", {}), {"rate": 0})
-        return msgspec.structs.replace(changed, setup={**changed.setup, "workload": no_workload})
+    if changed.asks_load() != story.asks_load():
+        rate = {"rate": story.scenario().workload.rate}
+        workload = override_workload(changed.setup.get("workload", {}), rate)
+        return msgspec.structs.replace(changed, setup={**changed.setup, "workload": workload})
     return changed
 
 

@@ -23,7 +23,6 @@ from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.stories.story import apply_variant, story_from_dict, variants_of
 from capray.scenario.toml_format import read_toml
 from capray.scenario.transaction_clients import PREFIX, application_settings_by_host
-from capray.scenario.workload import Workload, override_workload
 
 LESSON_NODES = 3
 MOST_NODES = 30  # More nodes do not fit in the player's ring layout.
@@ -74,10 +73,6 @@ def build_session_from_dict(
         raw.get("nodes", LESSON_NODES) != LESSON_NODES or any(map(_is_log, policies))
     ):
         _clear_lesson(raw)
-    load = raw.get("workload", {})
-    if not raw.get("steps") and isinstance(load, dict):
-        # A story without steps gets a background workload, which continues when steps are added.
-        raw["workload"] = override_workload({"rate": Workload().rate}, load)
     # A variant with its own steps is a different story, so it cannot be shown side by side.
     variants = {name: v for name, v in variants_of(raw).items() if "steps" not in v}
     raw.pop("variants", None)

@@ -60,9 +60,9 @@ def find_key_doubts(
     if scenario.scripted or not (constraints and any(scenario.rates)):
         return {}
     keys = count_needed_keys(scenario, record.faults)
-    speedup = ceil(LEAST_RATE_PER_KEY * keys / sum(scenario.rates))
-    if keys == 1 or (keys <= load.keys and speedup == 1):
+    if keys == 1 or keys <= load.keys <= sum(scenario.rates) / LEAST_RATE_PER_KEY:
         return {}
+    speedup = ceil(LEAST_RATE_PER_KEY * keys / sum(scenario.rates))
     load = replace(load, keys=keys, rate=load.rate * speedup)
     clause = (
         "it is not met for the worst placement of a key's replicas "

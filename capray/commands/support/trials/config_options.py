@@ -20,11 +20,6 @@ from capray.addons.configs.table_of_faults.requirements import (
     describe_unsafe_keys,
     unmodelled_keys,
 )
-from capray.addons.configs.table_of_faults.worst_cases import (
-    count_needed_keys,
-    is_sharded,
-    preview_faults,
-)
 from capray.addons.configs.voter_zones import describe_voter_zones
 from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies.common.render_config_files import format_value
@@ -89,28 +84,6 @@ def _with_caveats_of_zones(config: ClusterConfig) -> ClusterConfig:
         unsafe=sorted({*config.unsafe, *keys}),
         reasons=keys | config.reasons,
     )
-
-
-def with_enough_keys(raw: dict[str, Any], seed: int) -> dict[str, Any]:
-    """Return the scenario `raw` with a key for each way in which its faults can divide replicas.
-
-    Configuration files do not say where a key is stored, so the result must not depend on a few
-    lucky placements. A number of keys that the user gave is kept.
-    """
-    with warnings.catch_warnings():  # The caller prints the notes on the resulting scenario.
-        warnings.simplefilter("ignore", InputWarning)
-        scenario = from_dict(raw)
-    load = raw.get("workload", {})
-    if "keys" in load or not (scenario.faults and any(scenario.rates) and is_sharded(scenario)):
-        return raw
-    keys = count_needed_keys(scenario, preview_faults(scenario, seed))
-    if keys <= scenario.workload.keys:
-        return raw
-    warn_input(
-        f"the clients use {keys} keys, so that the trial includes the worst placement of a key's "
-        "replicas for its faults"
-    )
-    return raw | {"workload": load | {"keys": keys}}
 
 
 def note_config(config: ClusterConfig) -> None:

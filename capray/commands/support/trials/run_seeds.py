@@ -24,6 +24,7 @@ from capray.commands.run import (
     describe_tested_value,
 )
 from capray.commands.support.trials.narrate_story import narrate_story
+from capray.commands.support.trials.rate_advice import explain_undecided
 from capray.commands.support.trials.verdict import conclude_check
 from capray.commands.terminal.run_output.seeds_summary import (
     SeededTrial,
@@ -188,7 +189,9 @@ def _find_problems(
             example = f"With seed {violating[0].seed}, {value}"
             yield f"{constraint.text} is violated in {count(violating)}. {example}"
         elif unknown := [it for it in trials if constraint.why_unknown(it.measurement, is_story)]:
-            reason = constraint.why_unknown(unknown[0].measurement, is_story)
+            reason = explain_undecided(
+                constraint, unknown[0].measurement, request.scenario, is_story
+            )
             yield f"{constraint.text} cannot be confirmed in {count(unknown)}, because {reason}"
         elif doubtful := [it for it in trials if constraint.text in it.role_doubts]:
             reason = doubtful[0].role_doubts[constraint.text]

@@ -84,7 +84,7 @@ def list_setup(record: Record, scenario: Scenario | None, seeds: range = range(0
         is_log = any(op.f in ("append", "poll") for op in record.history[:1])
         noun = "topic partition" if is_log else "key"
         load = build_offered_load(scenario.workload, scenario.clients, bool(scenario.transactions))
-        pairs.append(("Workload", ", ".join(describe_workload(load, noun))))
+        pairs.append(("Workload", ", ".join(describe_workload(load, noun, scenario.nodes))))
     return pairs
 
 

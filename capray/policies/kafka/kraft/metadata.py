@@ -12,7 +12,7 @@ from capray.replica import Replica
 
 NOBODY = -1
 # Every fetch lists all topic partitions, so unused ones would slow down a trial with many keys.
-MOST_INITIAL_PARTITIONS = 100
+MOST_INITIAL_PARTITIONS = 1_000
 
 
 def initial_partition_names(workload_keys: int) -> list[str]:

@@ -18,17 +18,17 @@ import msgspec
 from msgspec.structs import replace
 
 from capray.policies import POLICIES, load
+from capray.scenario.first_defaults import settings_at_revision
 from capray.scenario.former_defaults import (
     DEFAULTS_REVISION,
     require_known_revision,
-    settings_at_revision,
     state_former_defaults,
     with_unless_given,
 )
+from capray.scenario.former_keys import count_shared_keys
 from capray.scenario.links import Link
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.workload import Workload
-from capray.sweep.specification.enough_keys import count_shared_keys
 from capray.sweep.storage.migration.units import (
     ListScenarios,
     scenario_with_units,

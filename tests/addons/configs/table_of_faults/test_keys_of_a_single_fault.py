@@ -8,7 +8,7 @@ from support.command_line import run_cli
 import capray
 from capray.addons.choose.question import TuningQuestion
 from capray.addons.configs.table_of_faults.worst_cases import count_needed_keys, preview_faults
-from capray.commands.choose import _with_enough_keys
+from capray.addons.configs.tuning import with_worst_placement
 from capray.scenario.scenario import from_dict
 
 BROKER = "process.roles=broker,controller\ndefault.replication.factor=3\nmin.insync.replicas=2\n"
@@ -61,6 +61,6 @@ def test_a_limit_fails_if_some_key_could_lose_two_replicas(
 def test_choose_gives_its_candidates_a_key_that_loses_two_replicas(broker: Path) -> None:
     raw = capray.read_config(broker, nodes=7).scenario()
     faults = [{"shape": "3,6|rest", "at": "1s", "for": "5s"}]
-    question = _with_enough_keys(TuningQuestion(stores=("kafka",), raw=raw | {"faults": faults}))
+    question = with_worst_placement(TuningQuestion(stores=("kafka",), raw=raw | {"faults": faults}))
     scenario = from_dict(question.raw)
     assert any({3, 6} <= {*scenario.placement(f"k{key}")} for key in range(scenario.workload.keys))

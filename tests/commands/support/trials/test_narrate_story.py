@@ -239,7 +239,7 @@ def test_default_workload_runs_only_if_the_story_has_no_request_steps() -> None:
         rate(expect="linearizable"),
         rate(steps="1s partition isolate"),
         rate(steps="1s read x at A"),
-    ) == (20, 20, 0)
+    ) == (24 / 5, 24 / 5, 0)
     assert rate(steps="1s read x at A", workload={"rate": 5}) == 5
 
 
