@@ -45,6 +45,17 @@ TRIALS = {
             "faults": [{"kind": "crash-host", "nodes": [0], "at": "1s", "for": "1s"}],
         },
     ),
+    "a node that is not asked again": (
+        "abd",
+        {
+            "link": "wan-3dc",
+            "workload": {"rate": 0, "deadline": "2ms"},
+            "requests": [
+                {"at": "2100ms", "f": "write", "key": "k", "value": 1, "node": 0},
+                {"at": "3900ms", "f": "read", "key": "k", "node": 1},
+            ],
+        },
+    ),
     "never worked": ("abd", {"link": "wan-3dc", "workload": {"rate": 5, "deadline": "2ms"}}),
 }
 

@@ -57,7 +57,7 @@ def summarize_everywhere(rows: Rows, directory: Path) -> dict[str, str]:
         "curves": build_curves(named, manifest).caption,
     }
     for point, pieces in overview.pieces.items():
-        summaries[f"report at {point}"] = plain(" ".join(pieces.values()))
+        summaries[f"report at {point}"] = plain(" ".join([overview.sentence, *pieces.values()]))
     return summaries
 
 
