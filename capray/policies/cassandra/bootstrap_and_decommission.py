@@ -62,6 +62,7 @@ SCHEMA_US = 2_000_000  # StorageService.waitForSchema polls every second after g
 REPEAT_REMOVAL_US = 60_000_000  # the simulated operator's patience with `nodetool removenode`
 SYSTEM_REPLICAS = 3  # the replication factor of the keyspace system_distributed
 HINTS = -1  # This number stands for a leaving node's hints among the ranges that it streams.
+TOO_FEW_NODES = "Not enough live nodes to maintain replication factor"
 JOINS_WITHOUT_DATA = (
     "It joins without any data, because a seed does not bootstrap, so its reads miss rows until "
     "`nodetool repair` has run. Remove a node from its own seed list before it joins "
@@ -398,7 +399,7 @@ class Membership:
         if member_count <= replication_factor:
             host.changed(
                 change,
-                f"Not enough live nodes to maintain replication factor (RF = {replication_factor}, "
+                f"{TOO_FEW_NODES} (RF = {replication_factor}, "
                 f"N = {member_count}). Perform a forceful decommission to ignore.",
             )
             return

@@ -121,6 +121,15 @@ def test_a_failed_bootstrap_blocks_other_joins_for_five_minutes(at: int, refused
     assert members(record, 0) == ((0, 1, 2) if refused else (0, 1, 2, 4))
 
 
+@pytest.mark.parametrize(("factor", "is_named"), [(2, True), (3, False)])
+def test_a_note_names_the_system_keyspace_that_alone_blocks_a_decommission(
+    factor: int, is_named: bool
+) -> None:
+    record = trial(3, "8s", {"kind": "remove", "nodes": [2], "at": "3s"}, replication_factor=factor)
+    notes = Profile().trial_notes(CassandraSettings(replication_factor=factor), record)
+    assert ("system_distributed" in " ".join(notes)) == is_named
+
+
 def test_decommission_streams_ranges_away_but_is_rejected_in_a_three_node_cluster() -> None:
     """StorageService.decommission; system_distributed has three replicas."""
     leaving = {"kind": "remove", "nodes": [2], "at": "3s"}
