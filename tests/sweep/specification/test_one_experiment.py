@@ -1,4 +1,4 @@
-"""The same words mean the same experiment in every command, whatever other points a sweep has."""
+"""The same words mean the same experiment in every command, in a sweep file and in Python."""
 
 from pathlib import Path
 
@@ -8,7 +8,7 @@ from support.command_line import run_cli
 
 import capray
 from capray.policies import POLICIES, load
-from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.grid import build_trial_scenario, points, with_defaults_of
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 
@@ -67,3 +67,20 @@ def test_every_way_gives_the_same_workload_settings_and_sides(ask, policy):
     expected = without_timing(scenarios.pop("run"))
     for way, scenario in scenarios.items():
         assert without_timing(scenario) == expected, way
+
+
+@pytest.mark.extended
+def test_every_way_shows_that_hints_shorten_the_convergence_of_cassandra(ask):
+    by_digest = {it.digest(): it for it in ask("cassandra", 3).values()}
+    for scenario in by_digest.values():
+        without_hints = msgspec.structs.replace(scenario, settings={"hinted_handoff": False})
+        fast, slow = (capray.measure(capray.simulate(it)) for it in (scenario, without_hints))
+        assert 2 * fast["convergence_us"] < slow["convergence_us"]
+
+
+def test_a_variant_without_a_shape_meant_the_majority_under_earlier_defaults():
+    sweep = capray.Sweep(
+        variants=["etcd", capray.Variant(policy="redis")], nodes=[3], durations=["5s"]
+    )
+    former = with_defaults_of({"defaults_revision": 1}, sweep)
+    assert [it.variant.shape for it in points(former)] == ["leader-minority", "majority"]
