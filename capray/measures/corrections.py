@@ -474,6 +474,13 @@ CORRECTIONS = (
         "A request now counts as timed out if its policy or driver says so, whatever the words of "
         "its error are. That includes connect timeouts, and reads whose connection broke.",
     ),
+    # Only imported histories and early real trials are judged by the texts of their errors.
+    Correction(
+        13,
+        ("timeout_fraction", "never_worked"),
+        "A read now counts as timed out if its error says that the connection was lost or closed.",
+        lambda _: False,
+    ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)
 # A row has the columns of these metrics only if they cast doubt on another value. Each metric maps to

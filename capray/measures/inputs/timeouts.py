@@ -15,6 +15,8 @@ from capray.record.record import CLIENT_TIMEOUT, Operation, Timeouts
 _NO_RESPONSE = re.compile(
     r"timed?[ _-]?out|deadline[ _-]?exceeded"
     r"|connection[ _-]?(reset|loss)"  # The second is ZooKeeper's ConnectionLoss.
+    r"|lost connection"  # MySQL's error 2013
+    r"|connection( to \S+)?( was)? closed"  # redis-py, PyMongo, asyncpg and Cassandra's driver
     r"|closed the connection unexpectedly|transport is closing"  # libpq and gRPC
     r"|not prepared everywhere"  # the prepare timeout in an exported history of `write-all`
     r"|maximum statement execution time exceeded"  # MySQL's error 3024

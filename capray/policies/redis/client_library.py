@@ -178,7 +178,7 @@ class SentinelClient(RenewedLocks):
                 self._forget_command(request.id)
                 self.place(request)
             else:
-                self._lose(request, self.broken)
+                self._lose(request, REFUSED if refused else self.broken)
 
     def on_connected(self, peer: int) -> None:
         super().on_connected(peer)

@@ -439,6 +439,12 @@ CORRECTIONS = (
         "The topic partitions of up to 1,000 keys now exist at the start, instead of only 100.",
         lambda scenario: scenario.workload.keys > 100 and any(scenario.rates),
     ),
+    ModelCorrection(
+        15,
+        ("redis",),
+        "A client's refused connection now has another error than a connection that broke.",
+        lambda scenario: bool(scenario.clients) and _may_restart(scenario),
+    ),
 )
 # This correction changes the scenarios themselves, so only a sweep's specification shows whether it
 # applies (`has_corrected_link_axis`).

@@ -138,6 +138,13 @@ def test_an_exported_history_keeps_the_connect_timeouts(tmp_path):
     assert classify_errors(reread)["could not connect"] == {True}
 
 
+def test_an_exported_history_keeps_the_refused_connections_of_redis_apart():
+    record = simulate("redis", STOPPED, clients=[{"count": 2, "library": "redis"}])
+    declared = classify_errors(record)
+    assert declared["connection refused: Redis is not running"] == {False}
+    assert classify_errors(replace(record, timeouts=None)) == declared
+
+
 @pytest.mark.parametrize(
     ("error", "waited_ms", "is_timeout"),
     [
@@ -146,6 +153,12 @@ def test_an_exported_history_keeps_the_connect_timeouts(tmp_path):
         ("not serving", 900, False),
         ("connection reset with the request in flight", 5, True),
         ("ConnectionLoss", 5, True),
+        ("(2013, 'Lost connection to MySQL server during query')", 5, True),
+        ("connection was closed in the middle of operation", 5, True),
+        ("connection is closed", 5, False),  # asyncpg says this before it sends anything.
+        ("Connection closed by server.", 5, True),
+        ("db1:27017: connection closed", 5, True),
+        ("Connection to db1:9042 was closed", 5, True),
         (
             "3024 Query execution was interrupted, maximum statement execution time exceeded",
             5,
