@@ -2,7 +2,7 @@
 
 The values come from the scenarios of a sweep's points, so it does not matter which option set a
 value or how it was spelled. No scenario is validated, because that would import a stranger's custom
-policy. The defaults of such a policy are therefore unknown.
+policy. The defaults of such a policy come from the manifest, if that has them.
 """
 
 import re
@@ -15,6 +15,7 @@ import msgspec
 
 from capray.errors import UNITS_US, InputError, duration_us
 from capray.policies import POLICIES
+from capray.scenario.faults import Fault
 from capray.scenario.links import PRESETS, Link, extend_link
 from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario
@@ -48,6 +49,7 @@ class ResultParameters:
     def __init__(self, manifest: Manifest) -> None:
         spec = manifest.get("spec", {})
         self.kind = manifest.get("kind", "")
+        self._default_settings = manifest.get("default_settings", {})
         if self.kind == "sweep":
             spec = _defaults_of(Sweep) | spec
         self.shared = {name: spec[name] for name in spec if name not in SELECTION_FIELDS}
@@ -77,6 +79,12 @@ class ResultParameters:
                 self._by_label.setdefault(label, {})[number] = _parameters_of(sweep, point)
         for field in ("base", "at_us", "until_settled"):  # The points have these fields.
             self.shared.pop(field, None)
+
+    def default_of(self, policy: str, path: str) -> Any:
+        """Return the default of a custom policy's setting, or None if it is unknown."""
+        defaults = self._default_settings.get(policy, {})
+        by_path = {SETTINGS + name: _as_typed(name, it) for name, it in defaults.items()}
+        return by_path.get(path)
 
     def drop_grids_outside(self, other: ResultParameters) -> None:
         """Forget the grids of this sweep that have no counterpart in the sweep `other`.
@@ -136,7 +144,17 @@ def _parameters_of(sweep: Sweep, point: Point) -> Parameters:
     for name, value in point.variant.settings.items():
         if value == "nodes" and scenario["settings"].get(name) == point.nodes:
             scenario["settings"][name] = value  # It differs only because the cluster size does.
+    # A custom policy's settings are not parsed, so the text "3" must equal the default 3.
+    scenario["settings"] = {name: _as_typed(name, it) for name, it in scenario["settings"].items()}
     return dict(_flatten("", scenario))
+
+
+def _as_typed(name: str, value: Any) -> Any:
+    """Return a single value of a setting as a user would type it. Durations stay numbers."""
+    if value is None:
+        return "none"
+    is_plain = isinstance(value, int | float) and not name.endswith("_us")
+    return format_parameter(value, name) if is_plain else value
 
 
 def _with_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -145,6 +163,7 @@ def _with_defaults(given: Mapping[str, Any]) -> dict[str, Any]:
     defaults = _defaults_of(Workload) | {"total_rate": DEFAULT_TOTAL_RATE}
     load = override_workload(defaults, with_transaction_workload(scenario).get("workload", {}))
     scenario["workload"] = dict.fromkeys(sorted(RATE_FIELDS), "none") | load
+    scenario["faults"] = [_defaults_of(Fault) | fault for fault in scenario.get("faults", ())]
     if scenario["policy"] in POLICIES:
         cluster = {name: scenario[name] for name in ("policy", "settings", "nodes", "zones")}
         # Another version of capray may have had other settings.
@@ -202,8 +221,8 @@ def compare_configurations(
     else:
         ignored.add("link")
     for path in (path for path in old | new if path not in ignored):
-        before = old.get(path, [None])
-        after = new.get(path, [None])
+        before = old.get(path) or [first.default_of(old["policy"][0], path)]
+        after = new.get(path) or [second.default_of(new["policy"][0], path)]
         if len(before) == len(after) == 1:
             differences += nested_differences(before[0], after[0], path)
         elif before != after:  # The grids of a sweep have different values.

@@ -5,7 +5,7 @@ Finished rows do not stay in memory, apart from bookkeeping such as their keys a
 
 import re
 from collections.abc import Callable, Mapping
-from typing import Any, cast
+from typing import Any, cast, get_args
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
@@ -15,12 +15,14 @@ from capray.errors import (
     print_note,
 )
 from capray.measures.measure import find_column
+from capray.policies import load
 from capray.ray_actors.cluster.worker_bootstrap import MISSING_FILE_REMEDY
 from capray.ray_actors.jobs.trial_jobs import (
     Job,
     Outcome,
     Site,
 )
+from capray.scenario.parse_settings import fields_of
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -67,9 +69,21 @@ def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> Manifest:
     manifest = new_manifest("sweep", sweep.name, engine, command, spec, **provenance)
     if labels := _list_labels_without_tcp(sweep):
         manifest["labels_without_tcp"] = labels  # A reader never imports a custom policy.
+    custom = sorted({variant.policy for variant in sweep.variants if ":" in variant.policy})
+    if defaults := {policy: _list_default_settings(policy) for policy in custom}:
+        manifest["default_settings"] = defaults  # A comparison names them without an import.
     if sweep.study and (titles := load_study(sweep.study).titles):
         manifest["metric_titles"] = dict(titles)  # A reader of the results never runs the study.
     return manifest
+
+
+def _list_default_settings(policy: str) -> dict[str, Any]:
+    """Return the defaults of a policy's settings, apart from free text, which may be private."""
+    return {
+        name: field.default
+        for name, field in fields_of(load(policy).Settings).items()
+        if isinstance(field.default, int | float | None) or field.default in get_args(field.type)
+    }
 
 
 def _list_labels_without_tcp(sweep: Sweep) -> list[str]:

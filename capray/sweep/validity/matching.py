@@ -167,7 +167,7 @@ def describe_changed_trials(
     if may_grow:
         old_metrics, new_metrics = old_fields.pop("measures"), new_fields.pop("measures")
         if lacking := [name for name in old_metrics if name not in new_metrics]:
-            return f"this run lacks the stored metric {lacking[0]}"
+            return f"this run lacks the stored metric {lacking[0]}, and resumes if you add it"
     if difference := describe_first_difference(old_fields, new_fields, "spec"):
         return difference
     policies = {variant.policy for variant in wanted.variants}

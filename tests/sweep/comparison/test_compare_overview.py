@@ -1,11 +1,14 @@
 """What `capray compare` says first: the trials, versions of capray and user's files that differ."""
 
 import json
+import sys
 
 import pytest
 from support.command_line import run_cli
 
 from capray import Grid, Results, Sweep, Variant, compare_results, run_sweep
+from capray.sweep.comparison.spec_differences import describe_spec_differences
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.storage.rows import digest
 
 RECOVERY = "recovery_first_write_us"  # The revision 5 of the metrics corrected this column.
@@ -116,3 +119,42 @@ def test_a_corrected_metric_still_fails_and_names_the_correction(
     assert code == 1
     assert ("correction in capray may explain" in " ".join(out.split())) is is_corrected
     assert ("correction in capray may explain" in error) is is_corrected
+
+
+POLICY = """
+from typing import Literal
+
+from capray.policies.abd.replica import Abd
+
+
+class Bounded(Abd):
+    class Settings(Abd.Settings, frozen=True):
+        bound_us: int = 4_000_000
+        copies: int = 3
+        mode: Literal["fast", "safe"] = "fast"
+        password: str = "secret"
+"""
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings", "differences"),
+    [
+        ("bounded:Bounded", {"bound": "1s"}, ["settings.bound (4s and 1s)"]),
+        ("bounded:Bounded", {"copies": "3", "mode": "safe"}, ["settings.mode (fast and safe)"]),
+        ("mongodb", {"catch_up_timeout": "3s"}, ["settings.catch_up_timeout (none and 3s)"]),
+    ],
+)
+def test_a_default_is_named_by_its_value(tmp_path, monkeypatch, policy, settings, differences):
+    (tmp_path / "bounded.py").write_text(POLICY)
+    monkeypatch.syspath_prepend(tmp_path)
+    manifests = [
+        build_sweep_manifest(
+            Sweep(variants=[Variant(policy=policy, settings=own)], nodes=[3], durations=["1s"]),
+            "local",
+            "",
+        )
+        for own in ({}, settings)
+    ]
+    sys.modules.pop("bounded", None)
+    assert describe_spec_differences(*manifests, {}) == differences
+    assert "secret" not in str(manifests[0].get("default_settings"))
