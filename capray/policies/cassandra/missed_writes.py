@@ -14,7 +14,7 @@ from capray.replica import SECOND
 
 if TYPE_CHECKING:
     from capray.policies.cassandra.settings import CassandraSettings
-    from capray.record.record import Record
+    from capray.replica.profile import Record
 
 # After a fault, gossip must mark a node as up, and the delivery of hints needs two periodic runs.
 DELIVERY_US = 25 * SECOND
