@@ -69,6 +69,14 @@ def test_a_command_that_runs_no_new_trial_succeeds_and_converts_nothing(cli, com
     assert read_trial_files() == before
 
 
+@pytest.mark.parametrize("name", ["small", pytest.param("default", marks=pytest.mark.extended)])
+def test_results_are_reproduced_with_the_defaults_of_their_release(cli, name):
+    directory = DATA / f"releases/0.15.0-{name}"
+    status, out, _ = cli("reproduce", directory, "--engine", "local")
+    assert status == 0
+    assert capray.Results(directory).digest() in out
+
+
 def test_a_changed_value_outside_the_digest_of_format_1_fails_the_check(cli):
     stored = gzip.decompress(read_trial_files()["trials.jsonl.gz"])
     edited = stored.replace(b'"discarded_writes": 0', b'"discarded_writes": 1', 1)
