@@ -16,6 +16,7 @@ from capray.explaining.trial.outage import (
     describe_no_recovery,
     describe_writes_on_both_sides,
     format_outage,
+    unrecovered_kinds,
 )
 from capray.explaining.trial.request_tallies import OutcomeRow, tally_requests
 from capray.explaining.trial.story_formatting import is_partial
@@ -269,10 +270,7 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
     if record.extension_us:
         longer = format_duration(record.extension_us)
         yield "Length", f"the trial ran {longer} longer than planned, to let the cluster settle"
-    kinds = [
-        it for it in ("write", "read") if read(measurement, f"recovery_first_{it}_us").never_ended
-    ]
-    if kinds:
+    if kinds := unrecovered_kinds(measurement):
         failure = f"a node served no {' or '.join(kinds)}"
         if record.visitors:
             failure = f"some clients had no successful {' or '.join(kinds)} on a shard"

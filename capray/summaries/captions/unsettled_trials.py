@@ -23,7 +23,7 @@ from capray.measures.readings import (
 from capray.summaries.points.plot_series import names_by_label
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 
-LONGER_TRIALS = "raise the sweep's `after`"
+LONGER_TRIALS = "raise the sweep's `after` in its script or file"
 
 
 def can_grow(rows: Sequence[Metrics], column: str) -> bool:

@@ -9,27 +9,23 @@ from capray.common.theme import (
     format_duration,
     name_or_count_configurations,
 )
-from capray.explaining.trial.outage import describe_no_recovery
+from capray.explaining.trial.outage import describe_no_recovery, unrecovered_kinds
 from capray.measures.readings import read, read_last_failure_us, word
 from capray.summaries.points.applicability import has_remote_clients
 from capray.summaries.points.times_after_heal import are_sparse
-from capray.sweep.notes.never_worked_text import failed_kinds
 
 LEAST_DENSE_DURATIONS = 10  # The peaks of fewer durations are easy to read from the table.
 
 
 def describe_lack_of_recovery(rows: Sequence[Row], names: Mapping[str, str]) -> str:
-    """Return a sentence on the trials at whose end a node still did not serve, or else "".
-
-    A kind of request that already failed before the first fault does not count.
-    """
-    stuck = [row for row in rows if _unrecovered_kinds(row)]
+    """Return a sentence on the trials at whose end a node still did not serve, or else ""."""
+    stuck = [row for row in rows if unrecovered_kinds(row)]
     if not stuck:
         return ""
     labels = dict.fromkeys(row["label"] for row in stuck)
     subject = name_or_count_configurations([bracket_qualifier(names[it]) for it in labels])
     total = format_count(sum(row["label"] in labels for row in rows), "trial")
-    kinds = " or no ".join(dict.fromkeys(kind for it in stuck for kind in _unrecovered_kinds(it)))
+    kinds = " or no ".join(dict.fromkeys(kind for it in stuck for kind in unrecovered_kinds(it)))
     failure = "a node served"
     if any(map(has_remote_clients, stuck)):
         failure = "some clients completed"
@@ -37,11 +33,6 @@ def describe_lack_of_recovery(rows: Sequence[Row], names: Mapping[str, str]) -> 
         f"{subject} {describe_no_recovery(min(map(read_last_failure_us, stuck)))} in {len(stuck):,} "
         f"of {total}: {failure} no {kinds} between the last fault and the end of the trial."
     )
-
-
-def _unrecovered_kinds(row: Row) -> list[str]:
-    kinds = (kind for kind in ("write", "read") if kind not in failed_kinds(row))
-    return [kind for kind in kinds if read(row, f"recovery_first_{kind}_us").never_ended]
 
 
 def describe_slowest_convergence(rows: Sequence[Row], names: Mapping[str, str]) -> list[str]:

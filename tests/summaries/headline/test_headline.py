@@ -385,7 +385,7 @@ def test_a_summary_counts_the_unsettled_trials_of_the_whole_sweep() -> None:
     assert headline(summary)[1] == (
         "The cluster had not settled at the end of 1 of 3 trials, and slow could still have lost "
         "further writes. In one trial of slow, node 0 was still starting. To let trials settle, "
-        "raise the sweep's `after`."
+        "raise the sweep's `after` in its script or file."
     )
 
 

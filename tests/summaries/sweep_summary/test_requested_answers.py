@@ -152,3 +152,11 @@ def test_a_single_trial_gets_the_same_warning(policy, is_noted, monkeypatch, cap
     text = " ".join(out.split())
     assert "Linearizable yes" in text
     assert ("does not promise that. Requests conflict more often on fewer keys" in text) == is_noted
+
+
+def test_a_cluster_that_never_worked_has_not_failed_to_recover(monkeypatch, capsys) -> None:
+    scenario = "{policy='abd', nodes=3, link='wan-3dc', workload={deadline='2ms'}}"
+    options = ["--engine=local", "--partition=majority", "--for=1s", "--after=2s"]
+    _, out, _ = run_cli(monkeypatch, capsys, "run", "--toml", scenario, *options)
+    assert "No request succeeded before the first fault" in out
+    assert "recovered" not in out
