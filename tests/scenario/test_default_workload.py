@@ -13,6 +13,7 @@ from capray.policies import POLICIES
 from capray.scenario.former_defaults import state_former_defaults
 from capray.scenario.scenario import from_dict
 from capray.sweep.grid import build_trial_scenario, points
+from capray.sweep.specification.workload_and_faults import offered_load_of_point
 from capray.sweep.validity.matching import describe_changed_trials
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
@@ -59,6 +60,16 @@ def test_the_default_total_goes_to_the_clients_without_a_rate(fields, rates):
 def test_transactions_conflict_by_default(fields, rate, keys):
     load = from_dict({"policy": "postgres", **fields}).workload
     assert (load.rate, load.keys) == (rate, keys)
+
+
+@pytest.mark.parametrize(
+    ("clients", "rates", "is_total"),
+    [([], {24}, True), ([{"count": 2}], {24}, True), ([{"count": 2}, {"rate": 5}], {12, 5}, False)],
+)
+def test_a_caption_states_the_default_rate(clients, rates, is_total):
+    sweep = Sweep(variants=["etcd"], nodes=[3], durations=["1s"], base={"clients": clients})
+    load = offered_load_of_point(sweep, points(sweep)[0])
+    assert (load.rates, load.is_total) == (rates, is_total)
 
 
 def sweep_over(axes):

@@ -21,6 +21,7 @@ from capray.errors import InputError, InputWarning, invalid_value, warn_input
 from capray.policies import load
 from capray.policies.common.ring_sampling import ENOUGH_KEYS
 from capray.policies.display_names import policy_name
+from capray.policies.profiles import profile_of_settings
 from capray.scenario.named_faults import (
     FaultProfile,
     apply_fault_profiles,
@@ -167,7 +168,8 @@ def _default_workload(baselines: Sequence[Scenario], clusters: Sequence[TuningQu
     ]
     keys = CONTENDED_WORKLOAD["keys"]
     while keys < ENOUGH_KEYS and any(
-        it.profile.sampling_warning(it.policy_settings, it.nodes, keys) for it in scenarios
+        profile_of_settings(it.policy_class).sampling_warning(it.policy_settings, it.nodes, keys)
+        for it in scenarios
     ):
         keys += 1
     return {"rate": min(float(f"{rate:.1g}"), CONTENDED_WORKLOAD["rate"]), "keys": keys}

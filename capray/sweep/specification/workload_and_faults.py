@@ -42,11 +42,14 @@ def build_offered_load(
     """
     groups = clients or [ClientGroup()]
     total = workload.shared_rate
-    rate = workload.rate if total is None else total
-    is_total = total is not None and not any(each.rate for each in groups)
-    if total is not None and not is_total:
-        rate = total / max(1, sum(each.count for each in groups if each.rate is None))
-    rates = {rate} if is_total else {rate if it.rate is None else it.rate for it in groups}
+    if total is None or any(each.rate for each in groups):
+        own = [each.rate for each in groups for _ in range(each.count)]
+        shared = workload.with_rate_per_client(1, own).rate
+        rates = {shared if rate is None else rate for rate in own}
+        is_total = False
+    else:
+        rates = {total}
+        is_total = True
     reads = {workload.read_share if each.read_share is None else each.read_share for each in groups}
     return OfferedLoad(
         rates, reads, workload.keys, workload.deadline_us, bool(clients), transactions, is_total

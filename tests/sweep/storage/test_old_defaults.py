@@ -26,11 +26,12 @@ SWEEP = ("sweep", "sweep.toml", "--out", "defaults", "--engine", "local")
 CASSANDRA = {"strategy": "simple", "num_tokens": 1, "past_reads": 0, "fd_max_interval": "2000000s"}
 REAL = ("cassandra", "etcd", "mysql")
 CASSANDRA["hint_timers_drift"] = False
+EVERY_HOST = {"client_hosts": [], "client_discovery": False}
 # The fields with which each configuration of sweep.toml states what it meant in version 0.14.0.
 RESTORED = {
     "cassandra": {"settings": CASSANDRA},
     "etcd": {"settings": {"version": "3.4"}},
-    "mysql": {"settings": {"promote_after": "1s", "failover_tool_node": -1, "client_hosts": []}},
+    "mysql": {"settings": {"promote_after": "1s", "failover_tool_node": -1, **EVERY_HOST}},
     "cloudnativepg": {"settings": {"control_plane": -1}},
     "postgres": {"settings": {"standby": 1, "promotion": "automatic", "rejoin": "rewind"}},
     "subclass": {"settings": CASSANDRA, "base": {"clients": [{"library": "balancer"}]}},

@@ -158,7 +158,8 @@ def test_reproduce_names_later_corrections_of_the_policy_that_differs(tmp_path, 
     [("leader_changes", ["kafka"]), ("no_leader_during_us", ["kafka"]), ("messages", [])],
 )
 def test_reproduce_names_a_correction_that_changed_only_roles(column, policies, tmp_path, capsys):
-    sweep = sweep_with(variants=[{"label": "a", "policy": "kafka"}])
+    base = {"workload": {"keys": 5}}
+    sweep = sweep_with(variants=[{"label": "a", "policy": "kafka", "base": base}])
     results = capray.run_sweep(sweep, tmp_path, "local")
     lines = [json.dumps({**row, column: 99}) + "\n" for row in results.rows()]
     results.trials_path.write_text("".join(lines))

@@ -22,7 +22,9 @@ def printed(
     monkeypatch: pytest.MonkeyPatch, encoding: str = "utf-8", width: int = WIDTH, **given: Any
 ) -> str:
     """What a person is told of a trial."""
-    scenario = from_dict({"policy": "etcd", "duration": "15s", "workload": {"rate": 8}, **given})
+    scenario = from_dict(
+        {"policy": "etcd", "duration": "15s", "workload": {"rate": 8, "keys": 5}, **given}
+    )
     record = simulate(scenario, 0)
     answer = {"policy": record.policy, "nodes": record.nodes, "measurement": measure(record)}
     out = io.TextIOWrapper(io.BytesIO(), encoding=encoding)
