@@ -64,7 +64,6 @@ def relative_to_first_defaults(scenario: Scenario) -> Scenario:
             msgspec.structs.replace(group, library=names.get(used.library, group.library))
             for group, used in zip(clients, with_transaction_libraries(scenario))
         )
-    final_reads = scenario.final_readers == scenario.nodes or scenario.final_reads
     return msgspec.structs.replace(
-        scenario, settings=settings, clients=clients, final_reads=final_reads
+        scenario, settings=settings, clients=clients, final_reads=scenario.effective_final_reads
     )

@@ -128,6 +128,7 @@ def _list_values(scenario: Scenario) -> dict[str, Any]:
     values: dict[str, Any] = as_plain_data(
         msgspec.structs.asdict(scenario)
         | {"settings": scenario.settings_with_defaults, "clients": resolve_client_groups(scenario)}
+        | {"final_reads": scenario.effective_final_reads}
     )
     values["duration_us"] = values.pop("duration_us")  # A message names a changed fault first.
     return values

@@ -55,7 +55,9 @@ def capray(tmp_path, monkeypatch, capsys):
 def state_old_values():
     raw = tomllib.loads(Path("sweep.toml").read_text())
     raw["base"]["workload"]["keys"] = 5
-    raw["variants"] = [it | RESTORED.get(it["label"], {}) for it in raw["variants"]]
+    raw["variants"] = [
+        {**it, "shape": "majority", **RESTORED.get(it["label"], {})} for it in raw["variants"]
+    ]
     Path("sweep.toml").write_text(tomli_w.dumps(raw))
 
 
@@ -109,6 +111,7 @@ def test_a_check_names_each_changed_default(capray):
         "abd: workload.read_share now defaults to 0.2 instead of 0.5.",
         "abd: A link without a latency now extends the link that it replaces.",
     } <= set(json.loads(out)["corrections"])
+    assert "final_reads" not in out  # Four nodes still read every key.
 
 
 @pytest.mark.extended

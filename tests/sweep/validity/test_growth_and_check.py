@@ -13,7 +13,13 @@ from support.command_line import run_cli
 
 import capray
 from capray.commands.reproduce import reproduce_directory
-from capray.sweep.grid import build_trial_scenario, points, sweep_from_dict, sweep_from_manifest
+from capray.sweep.grid import (
+    build_trial_scenario,
+    points,
+    sweep_from_dict,
+    sweep_from_manifest,
+    sweep_to_dict,
+)
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
@@ -60,7 +66,7 @@ def test_a_grown_sweep_runs_only_its_new_trials_and_equals_a_fresh_run(
     ).digest()
     assert len(calls) - 1 == new_trials
     assert digest == capray.run_sweep(grown, tmp_path / "fresh", "local").digest()
-    assert sweep_from_manifest(stored.manifest()) == grown
+    assert sweep_to_dict(sweep_from_manifest(stored.manifest())) == sweep_to_dict(grown)
 
 
 @pytest.mark.parametrize(
