@@ -20,7 +20,8 @@ def test_the_python_tutorial_runs_and_is_reproduced(tmp_path):
     variables = {}
     outputs = follow_guide(page, tmp_path, variables)
     assert outputs == dict(BETWEEN.findall(page.read_text()))
-    assert list(variables["frame"].columns[-2:]) == ["availability_during", "lost_writes"]
+    selected = ["availability_during", "lost_writes", "lost_writes_is_bound"]
+    assert list(variables["frame"].columns[-3:]) == selected
     assert len(variables["frame"]) == 12
     assert all((tmp_path / name).exists() for name in FIGURES)
     assert "equal" in outputs["output: reproduction"]

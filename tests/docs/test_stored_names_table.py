@@ -8,6 +8,6 @@ from capray.common.stored_names import METRICS
 
 
 def test_the_table_has_every_stored_name():
-    page = (DOCS / "sweep-reference.md").read_text(encoding="utf-8")
-    table = page.partition("| Metric | Stored name |")[2].partition("\n\n")[0]
+    page = (DOCS / "reference/stored-results.md").read_text(encoding="utf-8")
+    table = page.partition("| Metric | Name in format 1 |")[2].partition("\n\n")[0]
     assert {stored: name for name, stored in re.findall(r"`(\w+)` \| `(\w+)`", table)} == METRICS
