@@ -88,7 +88,7 @@
     if (Object.keys(changes).length) Plotly.relayout(box, changes);
   }
 
-  // ---- The address holds the whole selection, as in #trials&label=etcd&seed=2. The part without a value is
+  // ---- The address holds the whole selection, as in #trials&nodes=3&seed=2. The part without a value is
   // the anchor. Controls and links only change the address, and `show` derives the page from it, so that
   // a click, a reload, a new tab and Back all agree.
   const OF_TABLE = ['label', 'nodes', 'duration', 'shape', 'partition', 'find', 'all', 'columns', 'sort', 'down', 'page', 'seed', 'row'];

@@ -96,7 +96,7 @@ def test_run_prints_the_comparison_and_flags_a_busy_machine(servers, capray_comm
     assert "2 real nodes" in out and "simulated node" not in out
     assert "too busy: capray's timers fired up to 450 ms late" in out
     assert "real Mock 1.2 servers, on a machine that" in Path("trial/report.html").read_text()
-    assert "a new directory or --fresh" in capray_command(f"{command} --out trial")[2]
+    assert "it takes a new directory, because" in capray_command(f"{command} --out trial")[2]
     answer = json.loads(capray_command(f"{command} --json")[1])
     assert answer["real"]["machine_busy"] is False
     assert not any(metric["is_outside"] for metric in answer["comparison"])

@@ -14,7 +14,6 @@ from capray.record.record import FaultWindow, MemberEvent, Record
 from capray.scenario.partition_shapes import resolve
 from capray.simulation.trial import simulate
 from capray.simulation.windowed import simulate_in_windows
-from capray.sweep.results import digest
 
 S = 1_000_000
 
@@ -128,10 +127,9 @@ def test_leader_metrics_are_null_for_a_leaderless_policy() -> None:
 
 
 def test_results_stored_without_leader_metrics_still_compare_equal() -> None:
-    """Their columns are no part of a digest, and differ only where both sides have them."""
+    """A column can differ only if both sides have it."""
     old = {"key": "a", "availability": 1.0}
     new = {**old, "leader_changes": 1, "no_leader_during_us": 5}
-    assert digest([old]) == digest([new])
     assert list(row_differences([old], [new])) == []
     (line,) = row_differences([new], [{**new, "leader_changes": 2}])
     assert (line["column"], line["there"], line["now"]) == ("leader_changes", 1, 2)

@@ -29,14 +29,14 @@ def outage(seconds: int, **flags: object):
     return read_trial({"write_outage_us": seconds * 10**6, **flags}, "write_outage_us", scale=1e-6)
 
 
-def test_a_row_of_a_study_keeps_its_doubts_and_its_digest() -> None:
+def test_a_row_of_a_study_keeps_its_doubts_and_its_digest_covers_them() -> None:
     fields = {"policy": "abd", "nodes": 3, "duration": "1s", "workload": {"read_share": 1}}
     scenario = from_dict(fields)
     record = capray.simulate(scenario)
     row = RowBuilder(lambda *_: {"key": "a", "lost": 0}, [])(scenario, record)
     assert read_trial(row, "lost").kind is Kind.EXACT
     assert read_trial(row, "lost", like="lost_writes").reason == "no write succeeded"
-    assert digest([row]) == digest([{"key": "a", "lost": 0, "record": record.digest()}])
+    assert digest([row]) != digest([{"key": "a", "lost": 0, "record": record.digest()}])
     assert STORED_DOUBTS not in RowBuilder(build_default_row, [])(scenario, record)
 
 

@@ -20,11 +20,12 @@ from capray.addons.browser.runtime.numpy_shim import functions as stand_in
 from capray.addons.play.site.incidents import incidents
 
 PACKAGE = Path(__file__).parents[4] / "capray"
-# No page reads foreign histories, draws in blocks, or runs on Ray.
+# No page reads foreign histories, draws in blocks, builds a data frame, or runs on Ray.
 REACHED = "measures policies record replica scenario simulation"
 REACHED += " addons/databases addons/guarantees addons/play addons/searching"
 NOT_REACHED = (
     "record/importers/",
+    "measures/request_frame.py",
     "simulation/batched_random.py",
     "policies/cassandra/gossip_in_arrays.py",
 )
