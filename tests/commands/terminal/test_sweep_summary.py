@@ -79,7 +79,7 @@ def read_table(text: str) -> list[tuple[str, dict[str, str]]]:
     rows: list[tuple[str, dict[str, str]]] = []
     heading = ""
     for line in lines:
-        if re.fullmatch(r"( +\(\d of \d\))+", line):
+        if re.fullmatch(r"( +\((\d of \d|some keys)\))+", line):
             for scope in re.finditer(r"\(.*?\)", line):
                 [title] = [it for it in ends if ends[it] == scope.end()]
                 rows[-1][1][title] += f" {scope[0]}"
@@ -114,6 +114,9 @@ def assert_shows_mean(cell: str, values: list[str]) -> None:
 
 def assert_shows_outage(cell: str, trials: list[dict[str, str]]) -> None:
     """Compare the write outage with table.csv. Other tests cover the marks of its bounds."""
+    is_of_some_keys = any(it.get("outage_of_shard_write") == "true" for it in trials)
+    assert cell.endswith(" (some keys)") == is_of_some_keys
+    cell = cell.removesuffix(" (some keys)")
     if any(it["write_outage_censored"] == "true" for it in trials):
         assert cell.startswith((">", "n/a"))
     else:

@@ -306,11 +306,14 @@ def test_the_main_sweep_survives_the_deletion_of_a_scale_and_of_its_notes():
         "from capray.sweep.study_framework import scripts; scripts.PLACES = [scripts.Path()]\n"
         "from capray.commands.cli import main; main()"
     )
-    options = "--policy rdbms,cp,Ap --nodes 3 --durations 1s,2s --seeds 1 --engine local --out out"
-    python("-c", program, "sweep", *options.split())
+    options = ["--scale=ci", "--nodes=3", "--durations=1s,2s", "--seeds=1", "--engine=local"]
     labels = {"rdbms, server in minority", "zookeeper, leader in minority", "cassandra ONE, RF n"}
-    assert set(capray.Results("out").frame()["label"]) == labels
-    assert Path("out/plot.html").exists()
+    python("-c", program, "sweep", *options, "--out=all")
+    assert set(capray.Results("all").frame()["label"]) > labels
+    assert Path("all/plot.html").exists()
+    python("partition_sweep.py", "--policy=rdbms,cp,Ap", *options, "--out=some")
+    assert set(capray.Results("some").frame()["label"]) == labels
+    assert Path("some/plot.html").exists()
 
 
 def test_a_function_keeps_the_study_that_its_sweep_names():
