@@ -96,7 +96,7 @@ def test_the_estimate_precedes_the_planning_of_all_seeds(tmp_path, monkeypatch):
 
 @pytest.mark.extended
 def test_a_few_pilots_agree_with_a_pilot_of_each_size(monkeypatch):
-    scenarios = scenarios_of(range(70, 140, 10))
+    scenarios = scenarios_of(range(70, 140, 10), rate=20, keys=5)
     expected = [trial_cost.estimate_cost(it, {}).cpu_s for it in scenarios]
     sizes = []
     measure = trial_cost._measure_traffic
