@@ -171,8 +171,9 @@ _ALL: dict[str, Any] = {
 # The databases that Abadi classifies, with the digests of their healthy and partitioned scenarios.
 ABADI_SCENARIOS = {
     "cassandra ONE": (
-        *("43b739f21ed4d9ee155467ce78ebd1f8", "b7574e53e7847d576aa58d577669c452"),
+        *("0887508f0fb70fdcd5b6d2c60acf2278", "5aebe0539463e3c69c6c2a293d2b25b8"),
         # Stored results have these digests if they ran with Cassandra's former defaults.
+        *("43b739f21ed4d9ee155467ce78ebd1f8", "b7574e53e7847d576aa58d577669c452"),
         *("2562cfb8dd5119f502b34e103bd530a1", "c2cf506df65ffebe9ef994a8d4962513"),
     ),
     "dynamo, merging": ("d8b9c673f0d20d0ebb829edfdb037a9d", "e7d4edc141707e4090ced7d99843bd41"),
