@@ -34,7 +34,8 @@ def answers(*arguments: str, seeds: int = 1) -> dict[tuple[str, str, str], Answe
     """(variant, cut, measure) -> row, from trials that no results directory keeps, with half of the
     study's requests."""
     _, whole, _ = parse_request("zookeeper_minority", list(arguments))
-    sweep = msgspec.structs.replace(whole, base={**whole.base, "workload": {"rate": 10}})
+    workload = script.WORKLOAD | {"rate": 10}
+    sweep = msgspec.structs.replace(whole, base={**whole.base, "workload": workload})
     rows = []
     for point in points(sweep):
         for seed in range(seeds):
