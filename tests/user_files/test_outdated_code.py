@@ -13,6 +13,7 @@ from capray import Grid, InputError, Sweep, Variant, run_sweep
 from capray.policies import load
 from capray.policies.clients import load_library
 from capray.policies.profiles import profile_of
+from capray.ray_actors.cluster.pickle_by_value import user_code_edition
 from capray.sweep.user_measures import load_user_measure, register_user_measures
 from capray.sweep.validity.provenance import build_provenance
 
@@ -198,8 +199,6 @@ def test_a_notebook_must_import_and_subclass_again(run_cell):
 @pytest.mark.ray
 @pytest.mark.extended
 def test_workers_run_the_new_code(shared_ray, run_cell):
-    from capray.ray_actors.cluster.pickle_by_value import user_code_edition
-
     def availabilities():
         return [sweep("__main__:Store", it)["availability"] for it in ("tasks", "actors")]
 
@@ -215,6 +214,17 @@ def test_workers_run_the_new_code(shared_ray, run_cell):
     assert availabilities() == [1, 1]
     write("rules", NEW_RULES)
     assert availabilities() == [0, 0]
+
+
+def test_an_edit_of_an_unshared_and_unloaded_module_retires_the_workers(run_cell):
+    run_cell(policy("", inner="from rules import ANSWER"))
+    build_provenance(["__main__:Store"])
+    edition = user_code_edition()
+    build_provenance(["__main__:Store"])
+    assert user_code_edition() == edition
+    write("rules", NEW_RULES)
+    build_provenance(["__main__:Store"])
+    assert user_code_edition() > edition
 
 
 def test_a_module_that_ipython_restores_after_a_failed_reload_is_outdated():

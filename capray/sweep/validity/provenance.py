@@ -125,7 +125,10 @@ def _describe_user_files(
             "source file nor in an installed distribution"
         )
     require_current_code(sources, code.get(MAIN_FILE, ""), definitions, unidentified)
-    note_file_contents({name: it for name, it in sources.items() if name != MAIN_FILE})
+    # The entry of an unshared file may have only its path, so its private digest shows an edit.
+    note_file_contents(
+        {name: private.digests.get(name, it) for name, it in sources.items() if name != MAIN_FILE}
+    )
     return {"sources": sources, HAS_UNKNOWN_INPUTS: bool(private), PRIVATE_INPUTS: private}
 
 
