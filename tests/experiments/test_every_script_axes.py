@@ -16,8 +16,7 @@ import msgspec
 import pytest
 from generators.experiments_index import TO_COPY, fixed_axes
 
-from capray.addons.builtin_studies.pbs import study as pbs
-from capray.commands import differential, execute_sweep
+from capray.commands import differential, execute_sweep, pbs_staleness
 from capray.commands.support.scripts.script_parser import SCALES
 from capray.errors import duration_us
 from capray.experiments.real_servers import pad_partition_duration
@@ -56,7 +55,9 @@ def start(name, monkeypatch, tmp_path, capsys):
     for report in ("sweep_and_report", "_sweep_and_report_as_study"):
         monkeypatch.setattr(execute_sweep, report, lambda asked, path: stop(asked.sweep, path))
     monkeypatch.setattr(differential, "run_sweep", stop)
-    monkeypatch.setattr(pbs, "run_study", lambda study, _, directory, *__: stop(study, directory))
+    monkeypatch.setattr(
+        pbs_staleness, "run_study", lambda study, _, directory, *__: stop(study, directory)
+    )
 
     def run(*words):
         monkeypatch.setattr(sys, "argv", [name, *words])
