@@ -48,13 +48,15 @@ def test_a_rate_of_zero_sends_no_requests() -> None:
 
 def test_requests_follow_the_read_share_and_written_values_are_unique() -> None:
     asked = {
-        node: [Client(Workload(read_share=0.8), node, 3, 7).next_request() for _ in range(1)]
+        node: [
+            Client(Workload(rate=20, read_share=0.8), node, 3, 7).next_request() for _ in range(1)
+        ]
         for node in range(3)
     }
     assert all(len(requests) == 1 for requests in asked.values())
     values = []
     for node in range(3):
-        client = Client(Workload(read_share=0.8), node, 3, 7)
+        client = Client(Workload(rate=20, read_share=0.8), node, 3, 7)
         requests = [client.next_request() for _ in range(5000)]
         written = [value for f, _, value in requests if f == "write"]
         assert len(written) / 5000 == pytest.approx(0.2, abs=0.02)
@@ -67,14 +69,14 @@ def test_requests_follow_the_read_share_and_written_values_are_unique() -> None:
 def test_a_read_share_of_0_or_1_gives_only_writes_or_only_reads(
     share: float, kinds: set[str]
 ) -> None:
-    client = Client(Workload(read_share=share), 0, 1, 1)
+    client = Client(Workload(rate=20, read_share=share), 0, 1, 1)
     assert {client.next_request()[0] for _ in range(1000)} == kinds
 
 
 def test_keys_follow_the_uniform_or_zipfian_distribution() -> None:
     uniform, zipfian = (
-        Client(Workload(keys=4), 0, 1, 2),
-        Client(Workload(keys=4, key_distribution="zipfian", zipf_exponent=1.0), 0, 1, 2),
+        Client(Workload(rate=20, keys=4), 0, 1, 2),
+        Client(Workload(rate=20, keys=4, key_distribution="zipfian", zipf_exponent=1.0), 0, 1, 2),
     )
     counts = Counter(uniform.next_request()[1] for _ in range(8000))
     assert set(counts) == {"k0", "k1", "k2", "k3"} and all(
@@ -94,7 +96,7 @@ def test_zipf_weights_do_not_depend_on_the_callers_decimal_context() -> None:
 
 def test_the_request_sequence_is_determined_by_seed_and_node() -> None:
     def first(seed: int, node: int) -> list[tuple[int, tuple[str, str, object]]]:
-        client = Client(Workload(), node, 3, seed)
+        client = Client(Workload(rate=20), node, 3, seed)
         return [(client.sample_time_to_next_request(), client.next_request()) for _ in range(20)]
 
     assert first(1, 0) == first(1, 0) and first(1, 0) != first(2, 0) and first(1, 0) != first(1, 1)
@@ -102,7 +104,7 @@ def test_the_request_sequence_is_determined_by_seed_and_node() -> None:
 
 # ---- ok, fail or info ----------------------------------------------------------------------------
 def test_a_request_reuses_an_idle_client_process_or_starts_another() -> None:
-    client = Client(Workload(), 1, 5, 1)
+    client = Client(Workload(rate=20), 1, 5, 1)
     first, second = client.begin(0, "read", "k0", None), client.begin(1, "read", "k0", None)
     assert [client.open[request].process for request in (first, second)] == [1, 6]
     client.finish(2, first, "ok", 3, None)
@@ -122,7 +124,7 @@ def test_a_request_reuses_an_idle_client_process_or_starts_another() -> None:
 def test_a_reply_determines_the_operations_type_completion_time_and_result(
     f: str, outcome: str, kind: str, complete: int | None, result: object
 ) -> None:
-    client = Client(Workload(), 0, 1, 1)
+    client = Client(Workload(rate=20), 0, 1, 1)
     assert client.finish(5, client.begin(0, f, "k0", None), outcome, 7, "why")
     (operation,) = client.history
     assert (operation.type, operation.complete, operation.result, operation.error) == (
@@ -135,7 +137,7 @@ def test_a_reply_determines_the_operations_type_completion_time_and_result(
 
 
 def test_only_requests_past_their_deadline_time_out() -> None:
-    client = Client(Workload(deadline_us=100), 0, 1, 1)
+    client = Client(Workload(rate=20, deadline_us=100), 0, 1, 1)
     early, late = client.begin(0, "write", "k0", 1), client.begin(50, "write", "k0", 2)
     client.time_out_overdue_operations(100)
     assert list(client.open) == [late] and client.oldest_deadline() == 150
@@ -147,7 +149,7 @@ def test_only_requests_past_their_deadline_time_out() -> None:
 
 
 def test_listing_unfinished_operations_leaves_them_open() -> None:
-    client = Client(Workload(), 0, 1, 1)
+    client = Client(Workload(rate=20), 0, 1, 1)
     write, read = client.begin(0, "write", "k0", 1), client.begin(1, "read", "k0", None)
     assert [(o.f, o.type, o.complete) for o in client.snapshot_pending_operations(9)] == [
         ("write", "info", None),
