@@ -9,7 +9,7 @@ import msgspec
 import pytest
 from generators.run_mitigations import summarize_impact
 from support.candidate_rows import candidate_row
-from support.contention import contended
+from support.contention import WORKLOAD, contended
 
 import capray
 from capray.addons.choose.anomaly_criteria import anomaly_columns
@@ -64,7 +64,9 @@ NO_FAULTS: dict[str, Any] = {"faults": []}
 SKEW = {"faults": [{"kind": "skew", "nodes": [0], "at": "1s", "offset": "-5s"}]}
 ISOLATED = {"faults": [{"shape": "isolate-leader", "at": "1s", "for": "5s"}]}
 # A stale read and a violated session guarantee also violate linearizability.
-WRONG_READS = Case("crdt", SKEW, {"policy": "abd"}, "stale|out of date|not linearizable")
+WRONG_READS = Case(
+    "crdt", SKEW | {"workload": WORKLOAD}, {"policy": "abd"}, "stale|out of date|not linearizable"
+)
 CASES = {
     Anomaly.LOST_WRITES: Case(
         "redis",
@@ -109,7 +111,7 @@ CASES = {
     Anomaly.SESSION: WRONG_READS,
     Anomaly.DISCARDED_WRITES: Case(
         "cassandra",
-        SKEW | {"workload": {"read_share": 0, "rate": 3}, "final_reads": False},
+        SKEW | {"workload": {"read_share": 0, "rate": 3, "keys": 5}, "final_reads": False},
         NO_FAULTS,
         "discarded|discard up to",
     ),
