@@ -69,6 +69,7 @@ class ScriptParser(ArgumentParser):
         choices: The values that the script accepts for `--scale` and `--engine`.
         fixed: The options that the script refuses, each with the reason.
         ignored: The options that have no effect on the script, each with the reason.
+        aliases: The flag of `capray sweep` for each further flag that the script gives that option.
         own_actions: The script's own options.
     """
 
@@ -80,7 +81,9 @@ class ScriptParser(ArgumentParser):
         engines: Collection[str] = ENGINES,
         fixed: Mapping[str, str] = {},
         ignored: Mapping[str, str] = {},
+        spellings: Mapping[str, str] = {},
     ) -> None:
+        self.aliases = {alias: flag_of(name) for alias, name in spellings.items()}
         self.choices = {"scale": scales, "engine": engines}
         self.fixed = fixed
         self.ignored = ignored
@@ -115,7 +118,9 @@ class ScriptParser(ArgumentParser):
         """
         command = self._build_sweep_command()
         takes_value = {flag_of(it.name): not it.is_flag for it in command.params}
-        sweep_words, own_words = _divide(sys.argv[1:] if words is None else words, takes_value)
+        typed = (word.partition("=") for word in (sys.argv[1:] if words is None else words))
+        spelled = [self.aliases.get(flag, flag) + sign + value for flag, sign, value in typed]
+        sweep_words, own_words = _divide(spelled, takes_value)
         own, unknown = self.parse_known_args(own_words)
         if unknown:
             self._refuse_unknown(unknown, takes_value)

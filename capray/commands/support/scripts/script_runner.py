@@ -169,8 +169,9 @@ def build_study_request(
 
 def _build_parser(study: Study, name: str, description: str | None) -> ScriptParser:
     """Return a study's parser, which refuses the options that would make its report wrong."""
-    if unknown := [option for option in study.fixed if option not in TRIAL_OPTIONS]:
-        raise unknown_name("fixed", unknown[0], TRIAL_OPTIONS)
+    for field, options in (("fixed", study.fixed), ("spellings", study.spellings.values())):
+        if unknown := [option for option in options if option not in TRIAL_OPTIONS]:
+            raise unknown_name(field, unknown[0], TRIAL_OPTIONS)
     has_answer = study.answer or study.table
     if has_answer and not study.is_any_sweep:
         raise InputError(
@@ -184,6 +185,7 @@ def _build_parser(study: Study, name: str, description: str | None) -> ScriptPar
         scales=study.seeds,
         engines=(*ENGINES, REAL) if offers_real else ENGINES,
         fixed={**refuse_changes(refused, _source_of(name)), **study.fixed},
+        spellings=study.spellings,
     )
     parser.set_defaults(engine=study.engine)
     study.options(parser)

@@ -34,6 +34,13 @@ def test_execution_options_do_not_change_the_default_results_directory():
     assert place("--range", "150-300") == place()
 
 
+@pytest.mark.parametrize("words", [["--servers", "3", "5"], ["--servers=3,5"]])
+def test_a_study_can_give_an_option_another_spelling(words):
+    parser = ScriptParser("", spellings={"--servers": "nodes"})
+    options, _, _ = parser.parse_command_line(words)
+    assert ",".join(options.nodes) == "3,5"
+
+
 def test_different_sweep_parameters_get_distinct_and_stable_directories():
     asked = [("--range", "25-50"), ("--range", "12-24"), ("--until-interval", "availability=0.1")]
     names = {place(*words) for words in asked}
