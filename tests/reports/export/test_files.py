@@ -123,13 +123,16 @@ def test_confidence_intervals_are_clipped_to_the_valid_range_of_the_metric() -> 
     rows = [
         {"label": "a", "nodes": 5, "duration": "20s", "duration_us": 1, "seed": seed}
         | {"availability_during": share, "conflicts": 100 * share, "beside_own": share}
+        | {"beside_signed": share - 0.2}
         for seed, share in enumerate((1.0, 1.0, 0.1))
     ]
-    numbers = as_csv(normalize_rows(rows), ["availability_during", "conflicts", "beside_own"])
-    share, count, own = csv.DictReader(numbers.splitlines())
+    metrics = ["availability_during", "conflicts", "beside_own", "beside_signed"]
+    numbers = as_csv(normalize_rows(rows), metrics)
+    share, count, own, signed = csv.DictReader(numbers.splitlines())
     assert (float(share["low"]), float(share["high"])) == (0, 1)
     assert float(count["low"]) == 0 and float(count["high"]) > 100
-    assert float(own["low"]) < 0 and float(own["high"]) > 1
+    assert float(own["low"]) == 0 and float(own["high"]) > 1
+    assert float(signed["low"]) < -0.1  # Only a negative value lets an interval reach below 0.
 
 
 def test_an_invalid_format_or_width_is_rejected() -> None:
