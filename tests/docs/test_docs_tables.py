@@ -68,7 +68,7 @@ def test_every_result_column_is_defined_on_the_metrics_page() -> None:
     assert row["allowed_worst_node_read"] is not None and row["conflicts"] is not None
     text = (DOCS / "reference/metrics.md").read_text()
     for column in CONDITION_COLUMNS:  # These are no metrics, so another page defines them.
-        assert f"| `{column}`" in (DOCS / "sweep-reference.md").read_text()
+        assert f"| `{column}`" in (DOCS / "reference/stored-results.md").read_text()
     for column in row.keys() - {"record", WINDOW_COUNTS, *CONDITION_COLUMNS}:
         found = definition_of(column)
         assert found is not None and f"| `{found.measure}`" in text, column
