@@ -385,7 +385,9 @@
   // An entry of the history has a state once it was visited, and the browser then restores its position.
   window.addEventListener('popstate', () => { arrive(!history.state); history.replaceState(true, ''); });
   // A browser that goes back to this page restores the controls without an event.
-  window.addEventListener('pageshow', () => setTimeout(show, 0));
+  window.addEventListener('pageshow', () => setTimeout(() => { history.scrollRestoration = 'auto'; show(); }, 0));
+  // A reload closes the folds above the anchor, so the old scroll position would miss the anchor.
+  window.addEventListener('pagehide', () => { if (address().anchor && !root.dataset.renew) history.scrollRestoration = 'manual'; });
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));
   when($('trials'), open);
   arrive(!(root.dataset.renew && history.state));  // A running sweep's report stays where its reader is.
