@@ -41,14 +41,9 @@ RULES = (
         "zones_as_racks", lambda _, scenario: not scenario.zones, "the cluster has no zones"
     ),
     Rule[CassandraSettings](
-        "max_hint_window hint_window_persistent hints_flush_period hinted_handoff_throttle_bytes",
-        lambda settings, _: not settings.hinted_handoff,
-        "hinted_handoff is false",
-    ),
-    # Without hints, no timers drift, which is just what the value false asks for.
-    Rule[CassandraSettings](
+        "max_hint_window hint_window_persistent hints_flush_period hinted_handoff_throttle_bytes "
         "hint_timers_drift",
-        lambda settings, _: settings.hint_timers_drift and not settings.hinted_handoff,
+        lambda settings, _: not settings.hinted_handoff,
         "hinted_handoff is false",
     ),
     Rule[CassandraSettings](
