@@ -189,6 +189,7 @@ def scenario_of(setup: Setup) -> Scenario:
         "local_stage_latency_us": 0,  # Only the dynamic snitch would use this latency.
         "coordinator_only": len({*writers(setup), *readers(setup)}),
     }
+    del settings["hint_timers_drift"]  # Without hints, this setting would only cause a note.
     if setup.counts_versions and settings["coordinator_only"] > MOST_COORDINATORS:
         accepts = f"a number with at most {MOST_COORDINATORS} sets of W and of R replicas"
         raise invalid_value("n", setup.n, f"for k-staleness, {accepts}")
