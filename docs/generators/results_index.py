@@ -101,9 +101,8 @@ Not steadily. {answer}
 <img src="../docs/images/{name}.svg" alt="The time to converge against the partition's duration">
 </picture>
 
-One test of a partition says little about the next one. Allow MySQL and ZooKeeper about as
-long to converge as the partition lasted. [The manual](../docs/cap-tradeoff.md#the-time-to-converge-is-a-sawtooth)
-has the causes, and [`real/`](real/README.md#the-sawtooth) has each real trial.
+[The manual](../docs/cap-tradeoff.md#the-time-to-converge-is-a-sawtooth) has the causes and the advice for
+operators, and [`real/`](real/README.md#the-sawtooth) has each real trial.
 [`{name}`]({name}) has {trials}.
 
 ```sh
