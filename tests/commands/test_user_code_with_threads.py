@@ -73,8 +73,13 @@ def run_python(folder, *arguments):
             marks=pytest.mark.ray,
         ),
         pytest.param(f"sweep {SWEEP}", "Report:", marks=pytest.mark.ray),
+        pytest.param(
+            "search --policy mine:Store --schedules 4 --engine tasks",
+            "schedules",
+            marks=pytest.mark.ray,
+        ),
     ],
-    ids=["seeds", "why", "choose", "actors", "sweep"],
+    ids=["seeds", "why", "choose", "actors", "sweep", "search"],
 )
 def test_a_command_finishes(tmp_path, words, expected):
     assert expected in run_python(tmp_path, "-m", "capray", *words.split())
@@ -82,3 +87,17 @@ def test_a_command_finishes(tmp_path, words, expected):
 
 def test_a_report_is_written(tmp_path):
     assert "report.html" in run_python(tmp_path, "-c", REPORT)
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("run --config zoo.cfg --no-advice", "Premises:"),
+        ("gallery --out site --no-interactive", "index.html"),
+    ],
+    ids=["config", "gallery"],
+)
+def test_a_command_without_user_code_finishes_in_a_process_with_threads(tmp_path, words, expected):
+    (tmp_path / "zoo.cfg").write_text("tickTime=200\ninitLimit=5\nsyncLimit=2\n")
+    program = "import mine, runpy; runpy.run_module('capray', run_name='__main__')"
+    assert expected in run_python(tmp_path, "-c", program, *words.split())
