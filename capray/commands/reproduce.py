@@ -27,13 +27,14 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.commands.terminal.rerun_differences import print_differences
+from capray.common.import_guard import SOURCES
 from capray.common.plain_data import Row
 from capray.errors import InputError, invalid_value, print_note, quote
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.stored_records import is_real
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
-from capray.sweep.results import SOURCES, LazyRows, Results, digest, sort_rows_by_key
+from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
@@ -46,6 +47,7 @@ from capray.sweep.storage.migration.resuming import (
     select_rows_of_second_spellings,
     with_length_like,
 )
+from capray.sweep.storage.rows import LazyRows, digest, sort_rows_by_key
 from capray.sweep.validity.corrections import (
     CURRENT_REVISIONS,
     describe_corrections,

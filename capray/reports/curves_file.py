@@ -70,9 +70,9 @@ from capray.summaries.curves.several_results import (
 from capray.summaries.points.curve_dimensions import RESULT, find_dimensions
 from capray.summaries.points.curve_points import STATISTICS, is_true_or_false
 from capray.summaries.points.plot_series import normalize_rows
-from capray.sweep.results import LazyRows, Results
+from capray.sweep.results import Results
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
-from capray.sweep.storage.rows import results_directory
+from capray.sweep.storage.rows import LazyRows, results_directory
 
 REAL_TITLE = "A network partition in the simulation (lines) and on real servers (markers)"
 ResultsSource = str | Path | Results | Iterable[Row]

@@ -52,10 +52,10 @@ from capray.summaries.over_time.time_curves import (
     time_curves_as_csv,
 )
 from capray.summaries.points.plot_series import names_by_label
-from capray.sweep.results import LazyRows, Results, require_coordinate_columns
+from capray.sweep.results import Results
 from capray.sweep.running.trial_replay import replay, scenario_of_row
 from capray.sweep.running.window_counts import add_window_counts
-from capray.sweep.storage.rows import results_directory
+from capray.sweep.storage.rows import LazyRows, require_coordinate_columns, results_directory
 
 StoredResults = str | Path | Results | LazyRows
 TimeSource = StoredResults | Sequence[StoredResults]

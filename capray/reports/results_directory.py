@@ -39,12 +39,12 @@ from capray.summaries.curves.axes import arrange_trials
 from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import variant_display_names
-from capray.sweep.results import LazyRows, Results, repair_tables, require_coordinate_columns
+from capray.sweep.results import Results, repair_tables
 from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
 from capray.sweep.running.trial_replay import replay, scenario_of_row
 from capray.sweep.running.trial_rows import message_trace_window, simulate_with_trace
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.rows import results_directory
+from capray.sweep.storage.rows import LazyRows, require_coordinate_columns, results_directory
 from capray.sweep.study_framework.measured_vs_published import as_csv
 from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
 

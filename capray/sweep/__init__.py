@@ -1,8 +1,9 @@
 """Sweeps: running a grid of trials, storing their results and comparing them statistically.
 
-Start with `grid.py`, which defines a sweep, and `run.py`, which runs it. `results.py` manages the
-results directory, `compare.py` compares two of them, `stats.py` computes the confidence intervals,
-and `user_measures.py` loads custom metrics. The folders have the steps of these six modules:
+Start with `grid.py`, which defines a sweep, and `run.py`, which runs it. `results.py` reads a
+results directory, `results_writer.py` writes one, `trial_records.py` gets the record of a stored
+trial, and `compare.py` compares two directories. `stats.py` computes the confidence intervals, and
+`user_measures.py` loads custom metrics. The folders have the steps of these modules:
 
 - `specification/` has the axes, the selection of configurations and the limits on a sweep's size.
 - `running/` has a sweep's stages, its engine, its rows, its progress and the estimate of its cost.

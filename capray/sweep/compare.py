@@ -73,16 +73,17 @@ from capray.sweep.comparison.trial_lengths import (
     with_failed_requests,
 )
 from capray.sweep.comparison.verdicts import is_damage, is_tolerated
-from capray.sweep.results import (
-    Results,
-    require_coordinate_columns,
-    resolve_metric_column,
-)
+from capray.sweep.results import Results
 from capray.sweep.running.adaptive_seeds import standard_metric_names
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.storage.digest_check import describe_digest_mismatch
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.rows import LazyRows, results_directory
+from capray.sweep.storage.rows import (
+    LazyRows,
+    require_coordinate_columns,
+    resolve_metric_column,
+    results_directory,
+)
 from capray.sweep.user_measures import AXIS_PREFIX, NON_METRIC_COLUMNS, is_user_measure_column
 from capray.sweep.validity.provenance import METRICS_REVISION
 

@@ -19,7 +19,8 @@ from capray.errors import spell_options_as
 from capray.ray_actors.engines.engine import EngineConfig, make_engine_config
 from capray.ray_actors.jobs.job_ledger import JobLedger
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
-from capray.sweep.results import Results, ResultsWriter
+from capray.sweep.results import Results
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.cluster_notes import report_cluster_use
 from capray.sweep.running.progress import ProgressFunction, ProgressObserver, observe
 from capray.sweep.running.progress_tracker import ProgressTracker

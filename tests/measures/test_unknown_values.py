@@ -10,7 +10,8 @@ import capray
 from capray.measures.findings import findings_of
 from capray.measures.readings import read
 from capray.measures.unknown_values import clear_unproven_values
-from capray.sweep.results import ResultsWriter, new_manifest
+from capray.sweep.results_writer import ResultsWriter
+from capray.sweep.storage.manifest import new_manifest
 
 
 def scenario(read_share):

@@ -34,7 +34,7 @@ with {}:
 INTERRUPTER = """
 import signal
 from capray.commands.cli import main
-from capray.sweep.results import ResultsWriter
+from capray.sweep.results_writer import ResultsWriter
 
 def append_and_interrupt(self, row, append=ResultsWriter.append):
     append(self, row)

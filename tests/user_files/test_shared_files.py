@@ -11,7 +11,7 @@ from support.git_project import list_files, track, write_files
 
 from capray import Grid, InputError, Results, Sweep, Variant, run_sweep
 from capray.common.written_files import LEDGER
-from capray.sweep.results import ResultsWriter
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 from capray.user_files import module_files, sent_files

@@ -34,7 +34,8 @@ class Premise:
         claim: What is simulated, as a clause that follows "that", or a function that returns such a
             clause. A setting's name in braces stands for its simulated value.
         command: The command that shows the truth on a real server, or the place that does.
-        remedy: How the user settles the premise, as a clause in the imperative. It can have names in braces too.
+        remedy: How the user settles the premise, as a clause in the imperative. It can have names
+            in braces too.
         settings: The settings that settle the premise if the user or a key gives each of them.
         affects: The metrics that can differ if the premise is false.
         applies: A function that returns whether a completed draft relies on the premise.

@@ -13,11 +13,12 @@ from capray.errors import invalid_value, print_note
 from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site
 from capray.record.stored_records import load_record, store_disturbed_attempts
 from capray.sweep.grid import build_trial_scenario, coordinates
-from capray.sweep.results import LazyRows, Manifest
 from capray.sweep.running.stages import Stage
 from capray.sweep.running.sweep_engine import SweepEngine
 from capray.sweep.running.trial_rows import make_row_builder, point_of_row
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.resuming import keep_fixed_length_of_real_trials
+from capray.sweep.storage.rows import LazyRows
 from capray.sweep.validity.verification import TrialRerunner
 
 

@@ -240,9 +240,8 @@ class Engine:
         """Run jobs like `run`, except that the engine `local` uses a `ProcessPool`."""
         if self.where.engine != "local":
             return self.run(jobs, process_record)
-        from capray.ray_actors.engines.process_pool import (
-            ProcessPool,  # A browser has no use for it.
-        )
+        # A browser has no use for this module.
+        from capray.ray_actors.engines.process_pool import ProcessPool
 
         self.pool = self.pool or ProcessPool()
         self._require_local_memory(as_jobs(jobs))

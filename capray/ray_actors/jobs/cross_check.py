@@ -123,9 +123,7 @@ def add_record_hashes(
     of their run on actors. `process_record` is returned unchanged if it is None or runs its trials
     itself.
     """
-    if process_record is None or isinstance(
-        process_record, RunsWholeTrials
-    ):  # The latter gets no record.
+    if process_record is None or isinstance(process_record, RunsWholeTrials):
         return process_record
     return WithRecordHash(process_record, frozenset(job.seed for job in repeated))
 

@@ -1,6 +1,6 @@
 """Write the table of `capray compare` and the sentences around it, for the terminal and the page.
 
-`capray.sweep.compare` tests the differences, and `summaries/comparison/comparison_table.py` chooses the rows.
+`capray.sweep.compare` tests the differences, and `comparison_table.py` chooses the rows.
 """
 
 from collections.abc import Iterator, Sequence

@@ -67,8 +67,8 @@ from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.metric_titles import title_of
 from capray.summaries.points.plot_series import Estimate, read_point
 from capray.summaries.points.times_after_heal import are_sparse, runs_from_heal
-from capray.sweep.results import resolve_metric_column
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.rows import resolve_metric_column
 
 TITLE = "Availability and inconsistency during a network partition"
 CSV_HEADER = (

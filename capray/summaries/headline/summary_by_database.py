@@ -199,8 +199,8 @@ class DatabaseSummary(NamedTuple):
 class PartitionSummary(NamedTuple):
     """The results of all configurations at one cluster size and one partition duration.
 
-    `configurations` is in display order. `length` is empty if there was no partition. `forced` says whether
-    the partition outlasted the clients' timeout.
+    `configurations` is in display order. `length` is empty if there was no partition. `forced` says
+    whether the partition outlasted the clients' timeout.
     """
 
     nodes: int
@@ -212,9 +212,7 @@ class PartitionSummary(NamedTuple):
     has_other_durations: bool = False  # Whether this size has partitions of further durations.
     unsettled: str = ""  # A warning about the trials of the whole sweep that ended unsettled.
     unsettled_note: str = ""  # The count for the details, if no first loss needs that warning.
-    hidden: HiddenTrials = (
-        HiddenTrials()
-    )  # The anomalous trials that `configurations` does not show.
+    hidden: HiddenTrials = HiddenTrials()  # The anomalous trials that are not shown.
     never_worked: NeverWorked = NeverWorked()  # The clusters that failed before any fault.
     verdict: str = ""  # The sentence that counts the anomalies of the whole sweep.
     conditions: Conditions = Conditions("", "", "", (), {})  # Those of this point's trials.

@@ -32,17 +32,18 @@ from capray.sweep.grid import (
     sweep_to_dict,
     trial_key,
 )
-from capray.sweep.results import LazyRows, ResultsWriter, new_manifest
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.trial_locations import RanOnLog
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.specification.axes import is_field_of_link
 from capray.sweep.specification.study_registry import load_study
 from capray.sweep.storage.digest_check import digest_of_file
-from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.manifest import Manifest, new_manifest
 from capray.sweep.storage.migration.resuming import (
     engine_of_unlogged_trials,
 )
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
+from capray.sweep.storage.rows import LazyRows
 from capray.sweep.validity.corrections import describe_corrections
 from capray.sweep.validity.private_cache import delete_rerun_rows
 from capray.sweep.validity.provenance import build_provenance

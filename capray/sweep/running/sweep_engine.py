@@ -13,7 +13,7 @@ from capray.ray_actors.engines.engine import REAL, Engine, EngineConfig
 from capray.ray_actors.engines.ray_session import RaySession
 from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site
 from capray.sweep.grid import Sweep, ray_dashboard_actor_name
-from capray.sweep.results import ResultsWriter
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.driver_check import DriverCheck
 from capray.sweep.running.progress import ProgressObserver
 from capray.sweep.running.stages import Stage

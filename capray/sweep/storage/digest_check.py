@@ -24,9 +24,8 @@ class Promise(NamedTuple):
 
 def read_promise(directory: Path) -> Promise:
     """Return the digest and the number of trials that a directory's manifest has."""
-    with suppress(
-        OSError, ValueError, TypeError, KeyError
-    ):  # `read_manifest` reports these errors.
+    # This avoids the migration in `read_manifest`, which also reports these errors.
+    with suppress(OSError, ValueError, TypeError, KeyError):
         stored = json.loads((directory / "manifest.json").read_bytes())
         if stored["digest"]:
             return Promise(stored["digest"], int(stored["trials"]))

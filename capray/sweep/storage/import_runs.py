@@ -59,8 +59,8 @@ from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import named_shape, resolve
 from capray.scenario.toml_format import convert_units, read_toml
-from capray.sweep.results import ResultsWriter, new_manifest
-from capray.sweep.storage.manifest import Manifest
+from capray.sweep.results_writer import ResultsWriter
+from capray.sweep.storage.manifest import Manifest, new_manifest
 from capray.sweep.storage.recorded_runs import (
     FOLDER,
     RecordedRun,

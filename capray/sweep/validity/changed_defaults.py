@@ -1,4 +1,4 @@
-"""Tell the values that differ from the stored ones because of a new default from those that a user changed.
+"""Decide whether a value differs from the stored one because of a new default or a user's change.
 
 Each value is judged by itself. A difference comes from a new default if the requested sweep takes
 that value from a default that has changed since the trials were stored. It does not matter whether the

@@ -4,8 +4,8 @@ The two specifications need not be written alike. A default can be written out, 
 another unit, and lists can have another order, without any change to a trial.
 
 The option `--check` requires exactly the same trials. A resumed sweep may also gain points, seeds
-and custom metrics. It may not lose any, because the directory would then hold trials that its manifest does not
-describe.
+and custom metrics. It may not lose any, because the directory would then hold trials that its
+manifest does not describe.
 """
 
 import json

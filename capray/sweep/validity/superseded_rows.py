@@ -12,7 +12,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import print_note
 from capray.sweep.comparison.code_differences import join_first_names
-from capray.sweep.results import ResultsWriter
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.storage.manifest import Manifest, mark_unfinished
 from capray.sweep.storage.old_files import SUPERSEDED_FILE
 from capray.sweep.storage.rows import LazyRows

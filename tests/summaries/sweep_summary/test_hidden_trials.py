@@ -25,7 +25,8 @@ from capray.summaries.headline.sentences import headline
 from capray.summaries.headline.summary_by_database import BOTH, ELSEWHERE, ONE, UNCHECKED
 from capray.summaries.points.applicability import overwrites_conflicting_writes
 from capray.summaries.points.plot_series import normalize_rows
-from capray.sweep.results import Results, ResultsWriter
+from capray.sweep.results import Results
+from capray.sweep.results_writer import ResultsWriter
 
 STORED = Results(Path(__file__).parents[3] / "results/ci-cap-tradeoff")
 INVALID = {"linearizable": "invalid"}

@@ -14,7 +14,7 @@ from capray import InputError, Results
 from capray.record.stored_records import is_real
 from capray.scenario.former_defaults import DEFAULTS_REVISION
 from capray.sweep.grid import sweep_from_dict, sweep_from_manifest
-from capray.sweep.results import ResultsWriter
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command, scenario_of_row
 from capray.sweep.validity.matching import describe_why_sweep_cannot_resume

@@ -22,7 +22,7 @@ from capray.errors import InputWarning
 from capray.measures import corrections
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.scenario.scenario import from_dict
-from capray.sweep.results import ResultsWriter
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running import trial_rows
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.validity import model_corrections, provenance

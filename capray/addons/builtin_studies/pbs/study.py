@@ -41,10 +41,12 @@ from capray.errors import duration_us, invalid_value, warn_input
 from capray.ray_actors.engines.engine import ENGINES
 from capray.ray_actors.engines.ray_session import RaySession
 from capray.scenario.scenario import Scenario
-from capray.sweep.results import Manifest, ResultsWriter, new_manifest, sort_rows_by_key
+from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.cluster_notes import report_cluster_use
 from capray.sweep.running.progress import SILENT, Progress, ProgressObserver
 from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
+from capray.sweep.storage.manifest import Manifest, new_manifest
+from capray.sweep.storage.rows import sort_rows_by_key
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,
     PUBLICATION,

@@ -237,7 +237,8 @@ def _why_trials_cannot_decide(constraint: Constraint, row: FaultRow) -> str:
 def why_cell_is_unconfirmed(row: FaultRow, config: ClusterConfig | None, metric: str) -> str:
     """Return why `--require` would not confirm a row's value of `metric` as a limit, or "".
 
-    Open premises do not count here, because the table lists them once. The cell of an outage also gives the outage of the slowest node, which is then the limit.
+    Open premises do not count here, because the table lists them once. The cell of an outage also
+    gives the outage of the slowest node, which is then the limit.
     """
     columns = (OUTAGE, NODE_OUTAGE) if metric == OUTAGE else (metric,)
     largest = max(trial.get(column) or 0 for trial in row.all_trials for column in columns)
