@@ -16,6 +16,7 @@ import msgspec
 from capray.errors import InputError, InputWarning
 from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import resolve_client_groups
+from capray.scenario.workload import DEFAULT_TOTAL_RATE
 from capray.sweep.grid import (
     Point,
     Sweep,
@@ -32,8 +33,6 @@ from capray.sweep.specification.comparable_spec import (
 )
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.validity.script_corrections import is_script_correction
-
-PARTIAL_LINK = "A link without a latency now extends the link that it replaces."
 
 
 class PointChanges(NamedTuple):
@@ -135,13 +134,16 @@ def _list_values(scenario: Scenario) -> dict[str, Any]:
 
 
 def _describe_defaults(changes: Iterable[SpecDifference]) -> list[str]:
-    sentences = (
-        PARTIAL_LINK
-        if path.startswith("link.")
-        else f"{path.removeprefix('settings.')} now defaults to {now} instead of {before}."
-        for path, before, now, _ in changes
-    )
-    return list(dict.fromkeys(sentences))
+    return list(dict.fromkeys(map(_describe_default, changes)))
+
+
+def _describe_default(change: SpecDifference) -> str:
+    path, before, now, _ = change
+    if path.startswith("link."):
+        return "A link without a latency now extends the link that it replaces."
+    if path == "workload.rate":  # A scenario has already divided the default among its clients.
+        now, before = f"{DEFAULT_TOTAL_RATE:g} per second in total", f"{before} for each client"
+    return f"{path.removeprefix('settings.')} now defaults to {now} instead of {before}."
 
 
 def _overlap(first: str, second: str) -> bool:

@@ -150,3 +150,13 @@ def test_a_later_format_is_refused_and_left_whole_even_with_fresh(cli):
     assert status == 2
     assert "needs a newer capray" in err
     assert read_trial_files() == before
+
+
+def test_a_check_names_the_new_default_rate_once_for_all_cluster_sizes(cli):
+    shutil.copytree(DATA / "releases/0.15.0-default", "plain")
+    sweep = "sweep", "plain/sweep.toml", "--engine", "local", "--out", "plain"
+    status, out, _ = cli(*sweep, "--check", "--json")
+    assert status == 1
+    assert [it for it in json.loads(out)["corrections"] if "etcd: workload.rate" in it] == [
+        "etcd: workload.rate now defaults to 24 per second in total instead of 20 for each client."
+    ]
