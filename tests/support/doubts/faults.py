@@ -15,7 +15,7 @@ DENIAL = re.compile(
     r"(?<!node )(?<!seed )(?<!not )(?<!=)(?<![\d.,])\b"
     r"(0(?![.,]\d|% reads)|valid|linearizable|consistent|lost no|[Nn]o (?!configuration was sig)\w+( \w+)? (was|were))\b"
 )
-PLACEHOLDER = re.compile(r"n/a|\u2013|\b0\b|no value|not measured|not appl|\bnan\b|None|,,")
+PLACEHOLDER = re.compile(r"n/a|\u2013|(?<![\w.])0\b|no value|not measured|not appl|\bnan\b|None|,,")
 BARE_NEVER = re.compile(r"\bnever\b(?![ _]*[a-z])")
 METRIC = re.compile(
     r"(?i)outage|\blost\b|\blos[es]s\b|converge|fail(ed |s )?over|linearizab|overwritten"
