@@ -104,6 +104,11 @@ def is_linearizable(row: Metrics) -> bool:
     return read(row, "linearizable").exact is True
 
 
+def has_trivial_verdict(row: Metrics) -> bool:
+    """Return whether linearizability is unknown because no read or no write of a trial succeeded."""
+    return bool(row.get("linearizable")) and Doubt.NO_EVIDENCE in read(row, "linearizable").doubts
+
+
 def anomaly_kind_of(column: str) -> Anomaly | None:
     """Return the kind of anomaly that a column reports, or None if it reports none."""
     definition = definition_of(column)

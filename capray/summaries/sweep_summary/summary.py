@@ -20,7 +20,7 @@ from capray.common.theme import (
 from capray.explaining.trial.fault_caveats import FEWER_KEYS
 from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
-from capray.measures.findings import findings_of, is_linearizable
+from capray.measures.findings import findings_of, has_trivial_verdict
 from capray.measures.readings import NO_VALUE, OMISSION_MARK, Doubt, explain_bounds, read
 from capray.summaries.captions.conditions import describe_conditions, describe_outages_of_some_keys
 from capray.summaries.captions.sweep_verdict import describe_sweep_verdict, is_fully_checked
@@ -321,7 +321,7 @@ def _list_names(rows: Sequence[Row], names: Names) -> str:
 def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -> Iterator[str]:
     """Yield caveats about the table's values, such as too few requests or an unknown loss."""
     rows = [row for trials in points for row in trials]
-    if idle := sum(it.get("linearizable") == "valid" and not is_linearizable(it) for it in rows):
+    if idle := sum(map(has_trivial_verdict, rows)):
         yield (
             f"{format_count(idle, 'trial')} had no successful reads or no successful writes, and "
             "such a trial is no evidence of consistency."
