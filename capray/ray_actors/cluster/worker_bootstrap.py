@@ -36,7 +36,7 @@ DEPENDENCIES = {
 MINIMUM_VERSIONS = {
     "numpy": "2.3.2",
     "plotly": "6.1",
-    "msgspec": "0.21",
+    "msgspec": "0.22",
     "polars": "1.0",
     "typer": "0.26",
     "rich": "13.8",

@@ -33,12 +33,12 @@ def test_the_checked_dependencies_are_those_of_the_package():
 
 @pytest.mark.parametrize(
     ("installed", "is_refused"),
-    [("0.19.0", True), ("0.9", True), ("0.21", False), ("0.100.1+local", False), ("1.0rc1", False)],
+    [("0.21.1", True), ("0.9", True), ("0.22", False), ("0.100.1+local", False), ("1.0rc1", False)],
 )
 def test_a_dependency_below_its_minimum_version_is_refused(monkeypatch, installed, is_refused):
     versions = bootstrap.MINIMUM_VERSIONS | {"msgspec": installed}
     monkeypatch.setattr("importlib.metadata.version", versions.get)
-    refusal = f"(127.0.0.9) has msgspec {installed} instead of at least 0.21. Run pip"
+    refusal = f"(127.0.0.9) has msgspec {installed} instead of at least 0.22. Run pip"
     assert (refusal in bootstrap.find_problem("any")) == is_refused
 
 
