@@ -61,6 +61,7 @@ def paths_in(schema, prefix=""):
 
 
 def test_each_key_in_the_schema_of_patroni_is_classified():
+    import patroni.postgresql  # noqa: F401 (Patroni 5.0.0 has a circular import if its validator is first.)
     from patroni.validator import schema
 
     assert_all_classified("patroni", paths_in(schema.validator))

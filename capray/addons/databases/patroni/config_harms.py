@@ -32,8 +32,24 @@ def _rewinds_without_checksums(draft: Draft) -> bool:
     return _is_on(draft, "use_pg_rewind") and not (has_checksums or is_operated)
 
 
+# The defaults of the timers of Patroni's own Raft, in seconds (config.py of PySyncObj 0.3.17).
+# Patroni requires `min_timeout` and `append_entries_period` to be below `max_timeout`.
+_RAFT_TIMERS_S = {
+    "max_timeout": 1.4,
+    "connection_timeout": 3.5,
+    "connection_retry_time": 5,
+    "leader_fallback_timeout": 30,
+}
 HARMS = {
     **SERVER_HARMS,
+    **{
+        f"raft.{timer}": Harm(
+            "makes the Raft store react later to a fault or to its end",
+            Affects.OUTAGES,
+            within(high=default, unit="s"),
+        )
+        for timer, default in _RAFT_TIMERS_S.items()
+    },
     "sync_priority": Harm(
         "keeps a member from becoming the synchronous standby, as nosync does",
         Affects.LOSSES,
