@@ -63,13 +63,26 @@ def _can_move_replicas(scenario: ScenarioFacts) -> bool:
     return any(kind.changes_members and not kind.erases_disk for kind in kinds)
 
 
+def _replica_orders(scenario: ScenarioFacts) -> set[tuple[int, ...]]:
+    keys = {f"k{number}" for number in range(scenario.workload.keys)}
+    keys.update(request.key for request in scenario.requests)
+    return set(map(scenario.placement, keys))
+
+
 def _routes_keys_by_replica_order(scenario: ScenarioFacts) -> bool:
     if scenario.policy_class.has_leader or not (scenario.clients and scenario.faults):
         return False
-    keys = {f"k{number}" for number in range(scenario.workload.keys)}
-    keys.update(request.key for request in scenario.requests)
-    orders = set(map(scenario.placement, keys))
+    orders = _replica_orders(scenario)
     return len(set(map(frozenset, orders))) < len(orders) or _can_move_replicas(scenario)
+
+
+def _may_have_several_shards(scenario: ScenarioFacts) -> bool:
+    if not scenario.faults:
+        return False
+    if scenario.policy_class.keeps_logs(scenario.policy_settings) or _can_move_replicas(scenario):
+        return True
+    orders = _replica_orders(scenario)
+    return len(orders if scenario.policy_class.has_leader else set(map(frozenset, orders))) > 1
 
 
 def _requests_any(scenario: ScenarioFacts, operations: Container[str]) -> bool:
@@ -480,6 +493,12 @@ CORRECTIONS = (
         ("timeout_fraction", "never_worked"),
         "A read now counts as timed out if its error says that the connection was lost or closed.",
         lambda _: False,
+    ),
+    Correction(
+        14,
+        ("outage_unresolved", "outage_lower_bound"),
+        "The outage of a shard with few requests is now only an upper bound.",
+        _may_have_several_shards,
     ),
 )
 REVISION = max(correction.revision for correction in CORRECTIONS)

@@ -52,8 +52,8 @@ outage_of_shard: True if the longest write outage (`_write`) or read outage (`_r
     shard, such as the keys with the same replicas or a topic partition. Other keys were then served
     before it ended. Other trials lack the column.
 outage_lower_bound: The longest write outage (`_write`) or read outage (`_read`) that failed and
-    waiting requests prove, in microseconds. Only trials with named clients have these columns. It
-    is null if the outage is null.
+    waiting requests prove, in microseconds. Only trials with named clients, or with an unresolved
+    outage of a shard, have these columns. It is null if the outage is null.
 requests_to_resolve: An estimate of how many requests each named client must send within a period,
     so that the bounds of the write outage (`_write`) or read outage (`_read`) differ by less than
     that period. Only trials with named clients have these columns. It is null if the outage is null,
@@ -557,8 +557,10 @@ def failover_columns(
         row[f"outage_unresolved_{kind}"] = outage and outage.is_unresolved
         if outage and outage.shard is not None and not outage.is_idle:
             row[f"outage_of_shard_{kind}"] = True
-        if outages.units.clients:
+        has_bounds = outage and outage.is_unresolved and outage.proven_us is not None
+        if outages.units.clients or has_bounds:
             row[f"outage_lower_bound_{kind}_us"] = outage and outage.proven_us
+        if outages.units.clients:
             row[f"requests_to_resolve_{kind}"] = outage and count_requests_to_resolve(outages, kind)
     slowest = outages.slowest_node_outage
     row["slowest_node_write_outage_us"] = slowest and slowest.length_us

@@ -3,8 +3,8 @@
 A unit is a set of requests that is examined together, such as the writes of one side or of one
 named client. capray.measures.service.outages chooses the units. A gap is an upper bound of an
 outage, because it includes the idle time before the first failure and after the last. For named
-clients and for each node's own client, this module also finds the lower bound that the failures and
-waits prove.
+clients, for shards and for each node's own client, this module also finds the lower bound that the
+failures and waits prove.
 """
 
 from collections.abc import Hashable, Sequence
@@ -42,7 +42,8 @@ class Outage(NamedTuple):
         is_idle: True if no request failed or waited in this time. The length is then only an upper
             bound, which a higher request rate may lower.
         group: The group of the named client that had this outage, or "".
-        proven_us: The longest outage that failures and waits prove. It is None without named clients.
+        proven_us: The longest outage that failures and waits prove. It is None unless the trial
+            has named clients, or the outage is that of a shard.
         is_untried: True if the outage has not ended only because its clients did not try again.
         at_most_us: For the slowest node, the longest gap between one node's successes. It is None
             if no success shows that an outage ended.
@@ -182,7 +183,7 @@ class UnitRequests(NamedTuple):
             outage = outage._replace(is_untried=is_untried)
         good = positions[self.good[positions] | self.unverified[positions]]
         first_us, last_us = self.longest_proven(positions, good, failed, healthy)
-        if last_us - first_us > outage.length_us:
+        if self.units.clients and last_us - first_us > outage.length_us:
             outage = outage._replace(since=first_us, until=last_us)
         return outage._replace(proven_us=last_us - first_us)
 
