@@ -61,6 +61,37 @@ def test_an_outage_of_the_keys_beyond_a_partition_is_marked(level, is_of_shard):
     assert row.get("outage_of_shard_write", False) is is_of_shard
 
 
+def crash_brokers(faults, seed=0, **workload):
+    """Return the metrics of three Kafka brokers, given each crash's node, start and length."""
+    crashes = [{"kind": "crash-process", "nodes": [n], "at": at, "for": t} for n, at, t in faults]
+    scenario = {"policy": "kafka", "nodes": 3, "faults": crashes, "duration": "60s"}
+    scenario |= {"settings": {"min_insync_replicas": 2}, "workload": workload}
+    return measure(simulate(scenario, seed=seed))
+
+
+@pytest.mark.slow
+def test_the_idle_time_of_a_topic_partition_violates_no_limit():
+    crash = [(0, "10s", "40s")]
+    dense, sparse = crash_brokers(crash, rate=20, keys=3), crash_brokers(crash)
+    failover, bounds = read(dense, "write_outage_us"), read(sparse, "write_outage_us")
+    assert failover.kind is Kind.EXACT and failover.high < 15 * S
+    assert 0 < bounds.low < failover.high and bounds.high > 20 * S
+    limit = parse_constraint("write_outage<=15s")
+    assert not limit.is_violated_by(sparse) and "prove an outage of only" in limit.why_unknown(
+        sparse
+    )
+    assert parse_constraint("write_outage<=500ms").is_violated_by(sparse)
+
+
+@pytest.mark.slow
+def test_an_outage_of_shards_is_endless_only_if_they_still_fail_at_the_end():
+    recovers = crash_brokers([(0, "3s", "20s"), (1, "20s", "40s")], seed=2, rate=2)
+    assert read(recovers, "write_outage_us").kind is Kind.UNKNOWN
+    scenario = {"policy": "cassandra", "nodes": 5, "settings": {"replication_factor": 1}}
+    scenario |= {"faults": [{"kind": "crash-process", "nodes": [0], "at": "2s"}], "duration": "30s"}
+    assert read(measure(simulate(scenario)), "write_outage_us").kind is Kind.NEVER_ENDED
+
+
 @pytest.mark.parametrize(
     ("requests", "is_unresolved"),
     [
