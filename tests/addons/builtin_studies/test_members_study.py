@@ -7,7 +7,14 @@ import msgspec
 import pytest
 from support.extended import extended
 
-from capray.addons.builtin_studies.member_replacement.outcomes import ADD, REMOVE, row_of
+from capray.addons.builtin_studies.member_replacement.outcomes import (
+    ADD,
+    REMOVE,
+    STOPS,
+    UNKNOWN,
+    outcome_of,
+    row_of,
+)
 from capray.addons.builtin_studies.member_replacement.report import format_case_cell
 from capray.commands.experiment import parse_request
 from capray.experiments.members import CASES, REPORT
@@ -100,6 +107,13 @@ def test_time_without_a_write_is_no_outage(changes: dict) -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize(("proven_s", "outcome"), [(30, STOPS), (1, UNKNOWN)])
+def test_an_unresolved_outage_counts_by_its_lower_bound(proven_s, outcome) -> None:
+    pause = {"write_outage_us": 53e6, "outage_unresolved_write": True}
+    pause["outage_lower_bound_write_us"] = proven_s * 1e6
+    assert outcome_of({"beside_pause_s": 53.0, "beside_pause": pause}) == outcome
+
+
 def test_the_advice_follows_the_outages_of_both_orders() -> None:
     assert page_with_outages([0.2], [20.0]).answer.startswith("Add the new server first.")
     both = page_with_outages([20.0], [20.0]).answer

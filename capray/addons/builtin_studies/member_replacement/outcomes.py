@@ -118,7 +118,7 @@ def outcome_of(row: Row) -> Outcome:
     """Classify a trial's row as one of OUTCOMES. Time in which no client wrote is no outage."""
     pause = read_pause(row)
     is_long = row["beside_pause_s"] > PAUSE_S
-    if is_long and pause.kind in (Kind.EXACT, Kind.AT_LEAST, Kind.NEVER_ENDED):
+    if is_long and pause.low > PAUSE_S:
         return STOPS
     if is_long or pause.kind is Kind.NOT_APPLICABLE or row["beside_end"] is None:
         return UNKNOWN
