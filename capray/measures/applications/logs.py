@@ -17,8 +17,8 @@ duplicate_records: The number of records that appear in a log more often than th
     [duplicate: jepsen.tests.kafka]
 durable_write_outage: The longest time after the first fault in which some log acknowledged no durable
     record, in microseconds. Records that were later lost do not end this outage. Unlike
-    `write_outage`, it counts the clients of all sides. It is null if no record was sent after the
-    fault.
+    `write_outage`, it counts the clients of all sides, and the time in which a log got no requests,
+    so it shows an outage only if every log is busy. It is null if no record was sent after the fault.
 consumer_lag: The maximum consumer lag, in microseconds. This is the longest time from the
     acknowledgement of a record to a poll that failed or still missed the record. It is null if no
     consumer polled. [realtime-lag: jepsen.tests.kafka]
