@@ -106,7 +106,6 @@ def test_time_without_a_write_is_no_outage(changes: dict) -> None:
     assert said.answer.endswith("In 6 of 6 cases, the writes were too sparse to tell.")
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(("proven_s", "outcome"), [(30, STOPS), (1, UNKNOWN)])
 def test_an_unresolved_outage_counts_by_its_lower_bound(proven_s, outcome) -> None:
     pause = {"write_outage_us": 53e6, "outage_unresolved_write": True}
@@ -114,6 +113,7 @@ def test_an_unresolved_outage_counts_by_its_lower_bound(proven_s, outcome) -> No
     assert outcome_of({"beside_pause_s": 53.0, "beside_pause": pause}) == outcome
 
 
+@pytest.mark.extended
 def test_the_advice_follows_the_outages_of_both_orders() -> None:
     assert page_with_outages([0.2], [20.0]).answer.startswith("Add the new server first.")
     both = page_with_outages([20.0], [20.0]).answer
