@@ -12,7 +12,7 @@ from capray.addons.configs.tuning import with_worst_placement
 from capray.scenario.scenario import from_dict
 
 BROKER = "process.roles=broker,controller\ndefault.replication.factor=3\nmin.insync.replicas=2\n"
-TWO_BROKERS = ("--nodes", "7", "--partition", "3,6|rest", "--for", "40s", "--total-rate", "20")
+TWO_BROKERS = ("--nodes", "7", "--partition", "3,6|rest", "--for", "40s", "--total-rate", "90")
 
 
 @pytest.fixture
