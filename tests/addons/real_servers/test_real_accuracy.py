@@ -153,20 +153,27 @@ def test_the_stored_headline_matches_an_independent_computation():
     changed = {it["policy"] for it in schedules if it["seal"] != combine_digests(it["digests"])}
     outages = [it["values"]["write_outage_us"] for it in schedules if it["policy"] not in changed]
     outages = [it for it in outages if it["real"] >= 2e6]
-    assert {it["real_reading"]["kind"] for it in outages} == {"exact"}
-    for outage in outages:  # An outage that never ended must not decide a median.
-        median = np.median(outage["simulated"])
-        for value, reading in zip(outage["simulated"], outage["simulated_readings"]):
-            assert reading["kind"] == "exact" or (
-                reading["kind"] == "never ended" and value > median
-            )
-    errors = [abs(np.median(it["simulated"]) - it["real"]) / 1e6 for it in outages]
-    figures = np.median(errors), np.percentile(errors, 90, method="inverted_cdf"), max(errors)
-    expected = (
-        "within {:.1f} s, nine in ten were within {:.1f} s, and the worst was off by {:.1f} s"
+
+    def ends(value, reading):
+        most = reading.get("most", value)
+        return reading.get("least", value), np.inf if most is None else most
+
+    least, most = [], []  # The errors lie between these, because some outages are only bounds.
+    for it in outages:
+        real_low, real_high = ends(it["real"], it["real_reading"])
+        low, high = np.median([*map(ends, it["simulated"], it["simulated_readings"])], axis=0)
+        least.append(max(low - real_high, real_low - high, 0) / 1e6)
+        most.append(max(high - real_low, real_high - low) / 1e6)
+    figures, upper = (
+        [f"{it:.1f}" for it in (np.median(e), np.percentile(e, 90, method="inverted_cdf"), max(e))]
+        for e in (least, most)
     )
+    assert figures == upper
+    expected = "The median error was {} s, the p90 error {} s and the worst {} s"
     assert expected.format(*figures) in accuracy.headline(schedules)
-    cells = " | ".join([str(len(errors)), *(f"{it:.1f}" for it in figures)])
+    bounds = sum(np.not_equal(least, most))
+    assert f"{bounds} of {len(outages)} errors are only bounds" in accuracy.headline(schedules)
+    cells = " | ".join([str(len(outages)), *figures])
     assert cells in tabulate_main_errors().splitlines()[-1]
 
 
