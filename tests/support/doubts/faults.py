@@ -9,7 +9,7 @@ from .states import SLOWER_NODE_S, STATES
 Texts = dict[str, dict[str, str]]  # The text of each source, such as the terminal, in each state.
 Phrases = dict[tuple[str, ...], str]  # Each phrase with the line in which it stands.
 # The ticks of an axis, digests and progress lines change with the values, but state none of them.
-NO_CLAIM = re.compile(r"^\s*\d*[05]\s*$|[0-9a-f]{32}| left, |Best settings after")
+NO_CLAIM = re.compile(r"^\s*\d*[05]\s*$|[0-9a-f]{32}| left, |\d M messages$|Best settings after")
 # "0% reads" describes the workload, and "not linearizable" reports an anomaly, so they deny nothing.
 DENIAL = re.compile(
     r"(?<!node )(?<!seed )(?<!not )(?<!=)(?<![\d.,])\b"
