@@ -138,7 +138,7 @@ STUDY = Study(
         *("event", "setting", "measure", "published", "simulated", "low", "high", "least", "most"),
         *("within", "why", "trials"),
     ),
-    on_actors="sample",
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
     fixed=dict.fromkeys(
         ("durations", "nodes"),
         "each trial repeats a measurement of a real cluster (select faults with --only, "

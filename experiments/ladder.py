@@ -246,7 +246,7 @@ STUDY = Study(
     answers=REPORT.answers,
     page=REPORT.page,
     seeds={"ci": 2, "default": 6, "full": 40},
-    on_actors="sample",
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )
 
 if __name__ == "__main__":

@@ -92,7 +92,6 @@ STUDY = Study(
     page=page,
     seeds={"ci": ENOUGH_TRIALS, "default": ENOUGH_TRIALS, "full": 64},
     columns=("setting", "measure", "published", "simulated", "least", "most", "within", "why"),
-    on_actors="sample",
     fixed=dict.fromkeys(
         ("durations", "nodes"),
         "each trial repeats a measurement of a real server (select measurements with --part)",
