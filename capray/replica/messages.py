@@ -206,6 +206,39 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         """
         return {}
 
+    def defaults_in_regions(self, regions: int) -> Mapping[str, Any]:
+        """Return the defaults that differ if the link has several regions that are not zones.
+
+        Args:
+            regions: The number of regions that have a node.
+
+        Returns:
+            Values by field name. Each value applies unless the scenario gives that setting.
+        """
+        return {}
+
+    def left_to_chance(self, seed: int, nodes: int) -> Mapping[str, Any]:
+        """Select the settings that a real deployment leaves to chance, such as a random placement.
+
+        The intervals over seeds then cover these choices. A story and a `Cluster` keep the fields'
+        own defaults instead, because their steps name single nodes and keys.
+
+        Args:
+            seed: The trial's seed.
+            nodes: The number of nodes in the cluster.
+
+        Returns:
+            Values by field name, with the same names for every seed. Each value applies unless the
+            scenario gives that setting.
+
+        Example:
+            >>> class ShardSettings(Settings, frozen=True):
+            ...     first_owner: int = 0
+            ...     def left_to_chance(self, seed, nodes):
+            ...         return {"first_owner": Stream(seed, "first owner").below(nodes)}
+        """
+        return {}
+
     def in_regions(self, regions: int) -> Settings:
         """Adapt these settings to the network's regions, for a policy that places data by region.
 

@@ -52,11 +52,13 @@ def relative_to_first_defaults(scenario: Scenario) -> Scenario:
     """
     try:
         policy, values = scenario.policy_class, scenario.settings_with_defaults
+        by_seed = scenario.chance_settings
     except InputError:  # A scenario that is not resolved may be invalid.
         return scenario
     first = settings_at_revision(policy.Settings, 0)
     settings = {name: value for name, value in scenario.settings.items() if name not in first}
     settings |= {name: it for name in first if (it := getattr(values, name)) != first[name]}
+    settings |= {name: "by seed" for name in by_seed if name in first}
     clients = scenario.clients
     if clients and inherits_library(scenario.policy, policy):
         names = {"": default_library(scenario.policy, policy), NO_PROFILE.client_library: ""}

@@ -53,14 +53,18 @@ def nodes_in_zones(zones: object) -> int | None:
     return None
 
 
-def defaults_in_cluster(settings: Settings, zones: Layout, nodes: int) -> Mapping[str, Any]:
-    """Return the defaults that a policy derives from a cluster's size and zones, if they are valid."""
+def defaults_in_cluster(
+    settings: Settings, zones: Layout, nodes: int, regions: int = 0
+) -> Mapping[str, Any]:
+    """Return the defaults that a policy derives from a cluster's size and sites, if they are valid."""
     if not 1 <= nodes <= MAX_NODES:
         return {}
     defaults = dict(settings.defaults_for_size(nodes))
     has_zones = min(zones, default=0) > 0 if isinstance(zones, tuple) else zones > 0
     if has_zones and (nodes_in_zones(zones) or nodes) == nodes:
         defaults |= settings.defaults_in_zones(tuple(site_of(node, zones) for node in range(nodes)))
+    elif not zones and min(nodes, regions) > 1:
+        defaults |= settings.defaults_in_regions(min(nodes, regions))
     return {name: it for name, it in defaults.items() if is_declared_once(type(settings), name)}
 
 
