@@ -10,9 +10,7 @@ grid, whose defaults are 5 nodes and 60 s. To compare CA, CP and AP, run cap_tra
 
 To adapt a copy, edit `CONFIGURATIONS` and `default_grids`, and delete the scales that you do not need.
 
-The default engine computes the first seed of each point of up to 9 nodes in a worker, runs it again
-with one Ray actor for each node, and checks that the results are identical. The other trials run
-without actors. `--engine actors` runs every trial on actors alone.
+Each trial runs in one Ray task. `--engine actors` gives the same results with one Ray actor for each node.
 """
 
 import sys
@@ -302,6 +300,7 @@ STUDY = capray.Study(
     question="What does each database give up during a network partition, and for how long?",
     sweep=sweep_of,
     seeds=SEEDS,
+    engine="tasks",  # `capray sweep` runs this study, and tasks are its default engine.
 )
 
 if __name__ == "__main__":

@@ -43,6 +43,7 @@ from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.defaults import has_former_defaults
 from capray.sweep.storage.migration.resuming import (
+    engine_of_unlogged_trials,
     keep_stored_fixed_seed_count,
     select_rows_of_second_spellings,
     with_length_like,
@@ -92,7 +93,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     manifest = _read_reproducible_manifest(directory, engine)
     _warn_if_custom_code_changed(manifest, directory)
     stored = Results(directory).ordered()
-    with rerun(manifest, directory, engine or manifest["engine"], address) as rows:
+    with rerun(manifest, directory, engine or engine_of_unlogged_trials(manifest), address) as rows:
         return _report_rerun(directory, manifest, stored, rows, as_json)
 
 
@@ -378,9 +379,7 @@ def rerun(
 
         yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:
-        # The stored rows already check every trial, so a sample on the slower actors is enough.
-        on_actors = "sample" if engine == "mixed" else "first-seed"
-        where = EngineConfig(engine=engine, address=address, on_actors=on_actors)
+        where = EngineConfig(engine=engine, address=address)
         sweep = sweep_from_manifest(manifest)
         with _run_in_temporary_directory(sweep, where) as rows:
             second = select_rows_of_second_spellings(sweep, Results(directory).ordered())
