@@ -1,4 +1,4 @@
-"""The command line of experiments/differential.py, which validates models on random schedules."""
+"""The command line of experiments/validation/differential.py, which validates models on random schedules."""
 
 import json
 import shlex
@@ -7,19 +7,19 @@ from argparse import Namespace
 from collections.abc import Sequence
 from pathlib import Path
 
-from capray.addons.builtin_studies.differential import accuracy
-from capray.addons.builtin_studies.differential.judge import (
+from capray.addons.validation.differential import accuracy
+from capray.addons.validation.differential.judge import (
     ScheduleVerdict,
     count_verdicts,
     judge_schedules,
 )
-from capray.addons.builtin_studies.differential.predictions import (
+from capray.addons.validation.differential.predictions import (
     VERDICTS,
     describe_differences,
     read_judged_schedules,
     summarize_verdicts,
 )
-from capray.addons.builtin_studies.differential.schedules import SETTINGS, build_sweep
+from capray.addons.validation.differential.schedules import SETTINGS, build_sweep
 from capray.commands.support.scripts.script_axes import refuse_changes
 from capray.commands.support.scripts.script_parser import ScriptParser, script_name
 from capray.commands.support.sweeps.sweep_axes import split_at_commas

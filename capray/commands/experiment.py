@@ -93,8 +93,9 @@ def parse_request(
 
     `words` defaults to the process's arguments. Raises InputError for invalid input.
     """
-    study = study_named(name)
-    request = build_study_request(study, name, import_study_module(name).__doc__, words)
+    module = import_study_module(name)
+    study: Study = study_named(name) if ":" in name else module.STUDY
+    request = build_study_request(study, name, module.__doc__, words)
     return study, request.sweep, request
 
 

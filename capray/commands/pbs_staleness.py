@@ -1,12 +1,12 @@
-"""The command line of experiments/pbs_staleness.py, which runs batches instead of a sweep."""
+"""The command line of experiments/validation/pbs_staleness.py, which runs batches instead of a sweep."""
 
 import sys
 from pathlib import Path
 
 import msgspec
 
-from capray.addons.builtin_studies.pbs.page import QUESTION, build_page, draw
-from capray.addons.builtin_studies.pbs.study import (
+from capray.addons.validation.pbs.page import QUESTION, build_page, draw
+from capray.addons.validation.pbs.study import (
     BatchPlan,
     all_answers,
     engine_for_batches,

@@ -73,7 +73,7 @@ from capray.user_files.changed_files import find_changed_files
 from capray.user_files.source_notes import temporary_results
 
 if TYPE_CHECKING:
-    from capray.addons.builtin_studies.pbs.study import BatchPlan
+    from capray.addons.validation.pbs.study import BatchPlan
     from capray.commands.support.scripts.answer_check import AnswerChange
     from capray.reports.pages.stored_answer import ScriptAnswer
 
@@ -375,7 +375,7 @@ def rerun(
 
         yield remeasure_runs(manifest, directory)
     elif manifest["kind"] == "pbs":
-        from capray.addons.builtin_studies.pbs.study import rerun as rerun_batches
+        from capray.addons.validation.pbs.study import rerun as rerun_batches
 
         yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:

@@ -27,11 +27,12 @@ from inspect import getmembers, ismethod
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capray.addons.builtin_studies.pbs import page as pbs
-from capray.addons.builtin_studies.pbs.study import answers_of
+from capray.addons.validation.pbs import page as pbs
+from capray.addons.validation.pbs.study import answers_of
 from capray.commands.experiment import MAIN
 from capray.common.theme import format_count
 from capray.errors import InputError
+from capray.experiments import validation_scripts
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.reports.curves_file import load_curves
 from capray.reports.export.files import write_pictures
@@ -40,10 +41,11 @@ from capray.reports.pages.sweep_page import summarize_default_partition
 from capray.reports.study_page import as_plain_text, main_figure_name
 from capray.summaries.headline.sentences import describe_examples_at_point, headline
 from capray.sweep.results import Results
-from capray.sweep.specification.study_registry import STUDIES, import_study_module
+from capray.sweep.specification.study_registry import is_retired_study
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.study import read_study_results, study_named
 from generators.experiments_index import render_experiments_page
+from generators.two_nodes_figure import draw_two_nodes
 
 COMMAND = "python docs/generate.py indexes"
 BUILT_IN = "main-experiment"  # This result of `capray sweep` shows the partition duration.
@@ -213,7 +215,7 @@ def render_index(folder: Path) -> str:
 def _list_item(result: StoredResult) -> str:
     """Return a small run's question with links, but without an answer that a reader might trust."""
     name = result.path.name
-    question = _question(result, result.path.parents[1] / "experiments")
+    question = _question(result)
     links = f"[plot]({name}/{PLOT}), [summary]({name}/{ANSWER})"
     return f"- [{question}]({name}) ({_count_trials(result)}, {links})\n"
 
@@ -238,7 +240,7 @@ def _section(result: StoredResult) -> str:
     return SECTION.format(
         name=result.path.name,
         sources=PHONE_SOURCES.format(stem=f"../docs/images/{figure}") if figure else "",
-        question=_question(result, result.path.parents[1] / "experiments"),
+        question=_question(result),
         answer=_stored_answer(result),
         command=_command(result).replace(" --", " \\\n  --"),  # One option per line fits a phone.
         trials=_count_trials(result),
@@ -267,24 +269,32 @@ def _script(result: StoredResult) -> str:
     return next((Path(word).name for word in words[:2] if word.endswith(".py")), "")
 
 
+def _script_path(result: StoredResult) -> Path:
+    """Return the path of the script that wrote a result, which is no file if no script wrote it."""
+    folder, name = result.path.parents[1] / "experiments", _script(result)
+    return (
+        folder / "validation" / name if Path(name).stem in validation_scripts() else folder / name
+    )
+
+
 def _command(result: StoredResult) -> str:
     """Return the recorded command in a form that works from the root of the repository."""
     command = str(result.manifest.get("command") or f"capray reproduce results/{result.path.name}")
     if script := _script(result):
-        return f"python experiments/{script}{command.partition(script)[2]}"
+        path = _script_path(result).relative_to(result.path.parents[1]).as_posix()
+        return f"python {path}{command.partition(script)[2]}"
     return command
 
 
-def _question(result: StoredResult, experiments: Path) -> str:
+def _question(result: StoredResult) -> str:
     """Return the question of the result's study, or else the opening of its script's docstring, or
     else a general question.
     """
     if result.path.name == BUILT_IN:
         return "What does each database give up as a network partition gets longer?"
-    script = experiments / _script(result)
-    names = (result.path.name.removeprefix("ci-").replace("-", "_"), script.stem)
-    study = result.manifest["spec"].get("study") or next((n for n in names if n in STUDIES), "")
-    if study:
+    script = _script_path(result)
+    study = result.manifest["spec"].get("study")
+    if study and not is_retired_study(study):
         return study_named(study).question
     if script.is_file() and (text := ast.get_docstring(ast.parse(script.read_text("utf-8")))):
         return " ".join(text.partition("\n\n")[0].split())
@@ -293,9 +303,7 @@ def _question(result: StoredResult, experiments: Path) -> str:
 
 def _definitions(result: StoredResult) -> Mapping[str, Any]:
     """Return the names that the result's script and its `REPORT` define, if it has a script."""
-    script = result.path.parents[1] / "experiments" / _script(result)
-    if script.stem in STUDIES:
-        return vars(import_study_module(script.stem))
+    script = _script_path(result)
     names = runpy.run_path(str(script)) if script.is_file() else {}
     return names | (dict(getmembers(names["REPORT"], ismethod)) if "REPORT" in names else {})
 
@@ -335,7 +343,9 @@ def draw_plot(result: StoredResult) -> None:
     plot, results = result.path / PLOT, Results(result.path)
     if not result.has_own_figure:
         own = _definitions(result)
-        if "draw_plot" in own:
+        if _script(result) == "two_nodes.py":
+            svg = draw_two_nodes(results)
+        elif "draw_plot" in own:
             svg = own["draw_plot"](results)
         else:
             curves = load_curves(results, own.get("METRICS", ()), title=own.get("TITLE", ""))

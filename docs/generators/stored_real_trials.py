@@ -4,8 +4,8 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from capray.addons.builtin_studies.real_comparison import ENOUGH_TRIALS
 from capray.addons.real_servers.comparison import ComparedMetric, compare_with_simulation
+from capray.addons.validation.real_comparison import ENOUGH_TRIALS
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, percent
 from capray.measures.readings import word

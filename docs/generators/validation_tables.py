@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from capray.addons.builtin_studies.cluster_size.report import tabulate_real_trials
-from capray.addons.builtin_studies.differential import accuracy
-from capray.addons.builtin_studies.differential.limits import format_limits
-from capray.addons.builtin_studies.differential.predictions import read_judged_schedules
+from capray.addons.validation.differential import accuracy
+from capray.addons.validation.differential.limits import format_limits
+from capray.addons.validation.differential.predictions import read_judged_schedules
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.measures.readings import (

@@ -12,14 +12,14 @@ from msgspec.structs import replace
 import capray
 from capray.addons.builtin_studies.cluster_size.report import EVERY_HOST
 from capray.addons.builtin_studies.cluster_size.scenarios import is_comparable
-from capray.addons.builtin_studies.differential.partition_sides import (
+from capray.addons.real_servers.comparison import ComparedMetric, compared_metric_as_json
+from capray.addons.validation.differential.partition_sides import (
     COLUMNS,
     agrees,
     tabulate_sides,
     with_groups_of,
 )
-from capray.addons.builtin_studies.differential.predictions import read_judged_schedules
-from capray.addons.real_servers.comparison import ComparedMetric, compared_metric_as_json
+from capray.addons.validation.differential.predictions import read_judged_schedules
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.stored_records import load_record

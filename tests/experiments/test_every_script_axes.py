@@ -19,14 +19,12 @@ from generators.experiments_index import TO_COPY, fixed_axes
 from capray.commands import differential, execute_sweep, pbs_staleness
 from capray.commands.support.scripts.script_parser import SCALES
 from capray.errors import duration_us
-from capray.experiments.real_servers import pad_partition_duration
+from capray.experiments.validation.real_servers import pad_partition_duration
 from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.specification.comparable_spec import describe_first_difference
-from capray.sweep.specification.study_registry import STUDIES, import_study_module
 from capray.sweep.study_framework.scripts import load_script, scripts
-from capray.sweep.study_framework.study import study_named
 from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
 
 pytestmark = pytest.mark.extended
@@ -189,10 +187,10 @@ def clone(tmp_path_factory):
 def documented_commands(name):
     """Return the options of each scale of a script, and of each command in its docstrings."""
     script = load_script(name)
-    text = script.__doc__ + (import_study_module(name).__doc__ if name in STUDIES else "")
-    commands = re.findall(rf"(?m)^ +python experiments/{name}\.py(.*)$", text)
+    text = script.__doc__
+    commands = re.findall(rf"(?m)^ +python experiments/(?:validation/)?{name}\.py(.*)$", text)
     assert commands
-    study = study_named(name) if name in STUDIES else getattr(script, "STUDY", None)
+    study = getattr(script, "STUDY", None)
     own_parsers = {"differential": ["default"], "pbs_staleness": SCALES}
     scales = study.seeds if study else own_parsers.get(name, ["ci", "default"])
     commands += ["" if scale == "default" else f"--scale {scale}" for scale in scales]

@@ -15,7 +15,6 @@ import capray
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
 from capray.commands import execute_sweep
 from capray.sweep.grid import build_trial_scenario, points
-from capray.sweep.specification.study_registry import STUDIES
 
 pytestmark = pytest.mark.extended
 
@@ -111,10 +110,6 @@ def test_the_main_script_runs_the_sweep_of_the_sweep_command(options, scale, see
         run_script(monkeypatch, "partition_sweep", *options.split(), "--out", "unused")
 
 
-def test_every_built_in_study_has_a_script():
-    assert set(STUDIES) <= {path.stem for path in EXPERIMENTS.glob("*.py")}
-
-
 @pytest.mark.parametrize("name", TO_COPY)
 def test_an_example_uses_only_the_public_api(name):
     nodes = list(ast.walk(ast.parse((EXPERIMENTS / f"{name}.py").read_text())))
@@ -189,6 +184,8 @@ def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_rep
 
 
 def test_every_script_states_its_question_and_its_command():
-    for path in EXPERIMENTS.glob("*.py"):
+    for path in EXPERIMENTS.rglob("*.py"):
         text = ast.get_docstring(ast.parse(path.read_text()))
-        assert "?" in text and f"python experiments/{path.name}" in text, path.name
+        assert (
+            "?" in text and f"python {path.relative_to(EXPERIMENTS.parent).as_posix()}" in text
+        ), path.name

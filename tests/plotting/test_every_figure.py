@@ -16,15 +16,15 @@ from support.contention import contended
 
 import capray
 from capray.addons.benchmarks import time_memory_growth
-from capray.sweep.specification.study_registry import STUDIES
+from capray.experiments import validation_scripts
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes minutes: CAPRAY_FULL=1"),
 ]
-STORED_STUDIES = {"pbs_staleness": "ci-pbs-staleness", "differential": "real/accuracy-3"} | {
+STORED_STUDIES = {"differential": "real/accuracy-3"} | {
     name: f"ci-{name.replace('_', '-')}"
-    for name in STUDIES
+    for name in validation_scripts()
     if (ROOT / f"results/ci-{name.replace('_', '-')}").exists()
 }
 FAILOVER = "redis --nodes 3 --rate 1 --set down_after=2s --partition isolate-leader --for 6s"
@@ -77,7 +77,7 @@ def test_a_violation_is_drawn(draw, tmp_path):
     draw("check history.jsonl --figure a.html", status=1)
 
 
-@pytest.mark.parametrize("study", sorted({*STUDIES, *STORED_STUDIES}))
+@pytest.mark.parametrize("study", validation_scripts())
 def test_a_study_draws_its_page(study, draw, tmp_path):
     if study in STORED_STUDIES:
         draw(f"report {copy_results(STORED_STUDIES[study], tmp_path).name}")

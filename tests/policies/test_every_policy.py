@@ -10,7 +10,7 @@ import pytest
 from support.extended import first_of_each
 from support.policy_rules import always_available, replicas_agree, writes_are_totally_ordered
 
-from capray.experiments.ladder import RUNGS
+from capray.experiments.validation.ladder import RUNGS
 from capray.policies import POLICIES, load
 from capray.replica.testing import withstands
 from capray.simulation.trial import Trial

@@ -81,10 +81,8 @@ def prepare_folder_like_a_clone(page: Path, folder: Path) -> None:
     """Give `folder` the parts of a clone that commands name, and the files that the page shows."""
     (folder / "tests").symlink_to(ROOT / "tests")
     (folder / "docs").symlink_to(ROOT / "docs")
-    (folder / "experiments").mkdir()
-    for pattern in ("*.toml", "*.py"):
-        for experiment in (ROOT / "experiments").glob(pattern):
-            shutil.copy(experiment, folder / "experiments")
+    skipped = shutil.ignore_patterns("__pycache__", "incidents", "README.md")
+    shutil.copytree(ROOT / "experiments", folder / "experiments", ignore=skipped)
     if page == PAGES[0]:  # The README checks these stored results.
         shutil.copytree(ROOT / "results/ci-cap-tradeoff", folder / "results/ci-cap-tradeoff")
     files = SHARED_FILES | {block.file: block.text for block in code_blocks(page) if block.file}

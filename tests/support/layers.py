@@ -6,7 +6,7 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).parents[2] / "capray"
 FILES = sorted(PACKAGE.rglob("*.py"))
-SCRIPTS = sorted((PACKAGE.parent / "experiments").glob("*.py"))
+SCRIPTS = sorted((PACKAGE.parent / "experiments").rglob("*.py"))
 # Each top-level folder may import only those before it.
 CORE = [
     *("common", "record", "replica", "policies", "scenario", "simulation"),
@@ -40,7 +40,8 @@ MAY_IMPORT = {
     "addons/guarantees": "record replica policies scenario simulation measures/checkers measures",
     "addons/real_servers": "record replica policies scenario simulation ray_actors measures",
     "addons/real_servers/sweep_engine": "record ray_actors sweep addons/real_servers",
-    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/real_servers",
+    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/validation",
+    "addons/validation": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/real_servers",
     "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep plotting reports addons/builtin_studies",
     "addons/why": "record replica scenario simulation ray_actors measures sweep explaining plotting",
     "addons/searching": "record replica policies scenario simulation user_files ray_actors measures/checkers measures sweep explaining plotting addons/guarantees",
@@ -49,7 +50,7 @@ MAY_IMPORT = {
     "addons/choose": "record policies scenario ray_actors measures sweep summaries plotting addons/html_page",
     "addons/configs": "record replica policies scenario simulation ray_actors measures addons/html_page addons/real_servers addons/choose",
     "addons/browser": "record replica policies scenario ray_actors measures addons/searching addons/play",
-    "commands": "record replica policies scenario user_files ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports addons/real_servers addons/builtin_studies addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
+    "commands": "record replica policies scenario user_files ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports addons/real_servers addons/builtin_studies addons/validation addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
 }
 # The files that belong to another layer than their path says. A database's part belongs to the layer
 # that uses it.

@@ -1,7 +1,7 @@
 """Draw predicted against real values, with one square panel for each metric.
 
 Each marker is one trial on real servers, and its vertical line is the range of the simulated trials.
-A bound is a bar with an arrow. experiments/differential.py uses this figure.
+A bound is a bar with an arrow. experiments/validation/differential.py uses this figure.
 """
 
 from collections.abc import Mapping, Sequence

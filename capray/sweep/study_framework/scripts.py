@@ -7,15 +7,14 @@ from pathlib import Path
 from types import ModuleType
 
 from capray.errors import InputError, invalid_value, warn_input
-from capray.experiments import PLACES
+from capray.experiments import public_scripts, validation_scripts
 from capray.replica.user_modules import MAIN
-from capray.sweep.specification.study_registry import STUDIES, SweepStudy
+from capray.sweep.specification.study_registry import VALIDATIONS, SweepStudy
 
 
 def scripts() -> dict[str, Path]:
-    """Return the paths of the scripts in the `experiments` directory, by name."""
-    folder = next((place for place in PLACES if place.is_dir()), PLACES[0])
-    return {path.stem: path for path in folder.glob("*.py") if path.stem != "__init__"}
+    """Return the paths of all built-in scripts, including the validations, by name."""
+    return public_scripts() | validation_scripts()
 
 
 def load_script(name: str) -> ModuleType:
@@ -65,7 +64,7 @@ def _is_built_in(study: SweepStudy, path: Path) -> bool:
     installed capray. A script that defines its own function for result rows never counts as built
     in, because the workers and the results need a copy of that code.
     """
-    original = scripts().get(path.stem) if path.stem in STUDIES else None
+    original = validation_scripts().get(path.stem)
     if original is None or getattr(study.row_of, "__module__", MAIN) == MAIN:
         return False
     return original.read_bytes().splitlines() == path.read_bytes().splitlines()
@@ -84,7 +83,8 @@ def name_of_study(study: SweepStudy) -> str:
         if module is not script and getattr(module, "__dict__", {}).get("STUDY") is study
     ]
     if owners:
-        return next((it for it in STUDIES if STUDIES[it] in owners), f"{owners[0]}:STUDY")
+        built_in = (it for it in validation_scripts() if f"{VALIDATIONS}.{it}" in owners)
+        return next(built_in, f"{owners[0]}:STUDY")
     is_named = getattr(script, "STUDY", None) is study
     path = Path(getattr(script, "__file__", None) or ".")
     if not path.is_file():

@@ -9,7 +9,6 @@ import msgspec
 import pytest
 from support.recordings import REAL_SERVERS
 
-from capray.addons.builtin_studies.real_server_runs.data import MEASUREMENTS
 from capray.addons.builtin_studies.zookeeper.metrics import (
     LIMIT,
     REAL_METRICS,
@@ -17,6 +16,7 @@ from capray.addons.builtin_studies.zookeeper.metrics import (
     minority_serving_time_s,
     row_of,
 )
+from capray.addons.validation.real_server_runs.data import MEASUREMENTS
 from capray.commands.experiment import parse_request
 from capray.errors import InputError
 from capray.experiments import zookeeper_minority as script

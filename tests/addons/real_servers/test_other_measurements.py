@@ -5,9 +5,9 @@ import os
 import pytest
 from generators.doc_pages import ROOT
 
-from capray.addons.builtin_studies.real_comparison import is_in_simulated_range
-from capray.addons.builtin_studies.real_measurements import parse_measurements
 from capray.addons.real_servers.comparison import SIMULATED_SEEDS
+from capray.addons.validation.real_comparison import is_in_simulated_range
+from capray.addons.validation.real_measurements import parse_measurements
 from capray.measures.measure import measure
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate

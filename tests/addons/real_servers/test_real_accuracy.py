@@ -13,20 +13,20 @@ from generators.validation_tables import (
     tabulate_main_errors,
 )
 
-from capray.addons.builtin_studies.differential import accuracy
-from capray.addons.builtin_studies.differential.judge import measure_trial
-from capray.addons.builtin_studies.differential.limits import reading_as_json
-from capray.addons.builtin_studies.differential.predictions import (
+from capray.addons.real_servers.comparison import scenario_as_real_trial_began, with_fixed_length
+from capray.addons.validation.differential import accuracy
+from capray.addons.validation.differential.judge import measure_trial
+from capray.addons.validation.differential.limits import reading_as_json
+from capray.addons.validation.differential.predictions import (
     combine_digests,
     read_judged_schedules,
     rules_of_thumb,
 )
-from capray.addons.builtin_studies.differential.schedules import (
+from capray.addons.validation.differential.schedules import (
     LOSSY_SETTINGS,
     SETTINGS,
     build_sweep,
 )
-from capray.addons.real_servers.comparison import scenario_as_real_trial_began, with_fixed_length
 from capray.measures.measure import measure
 from capray.measures.readings import read
 from capray.record.stored_records import load_record, read_disturbed_attempts

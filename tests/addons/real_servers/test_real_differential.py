@@ -10,23 +10,23 @@ from support.command_line import run_cli
 from support.extended import extended
 from support.mock_sandbox import mock_real_record, replace_sandbox
 
-from capray.addons.builtin_studies.differential import judge
-from capray.addons.builtin_studies.differential.predictions import read_judged_schedules
-from capray.addons.builtin_studies.differential.schedules import (
-    LONG_TIMEOUTS,
-    LOSSY_SETTINGS,
-    SETTINGS,
-    build_sweep,
-)
-from capray.addons.builtin_studies.differential.timeouts import (
-    failover_timeout_us,
-    with_scaled_timeout,
-)
 from capray.addons.real_servers.comparison import (
     measure_like_real_trial,
     scenario_as_real_trial_began,
 )
 from capray.addons.real_servers.plan import require_supported, simulate_first_leader
+from capray.addons.validation.differential import judge
+from capray.addons.validation.differential.predictions import read_judged_schedules
+from capray.addons.validation.differential.schedules import (
+    LONG_TIMEOUTS,
+    LOSSY_SETTINGS,
+    SETTINGS,
+    build_sweep,
+)
+from capray.addons.validation.differential.timeouts import (
+    failover_timeout_us,
+    with_scaled_timeout,
+)
 from capray.commands import differential
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure

@@ -5,7 +5,7 @@ from itertools import pairwise
 import pytest
 from support.contention import contended
 
-from capray.addons.builtin_studies.policy_presets import AS_MEASURED
+from capray.addons.validation.policy_presets import AS_MEASURED
 from capray.measures.measure import measure
 from capray.simulation.trial import simulate
 

@@ -259,7 +259,7 @@ def test_a_wait_cycle_through_a_tuple_lock_is_detected_as_a_deadlock() -> None:
     assert not locks.take("ann", "b") and all(map(locks.is_deadlocked, ("ann", "bob", "cleo")))
 
 
-# ---- what only a cut shows (more in tests/addons/builtin_studies/test_transactions_study.py) --------------------
+# ---- what only a cut shows (more in tests/addons/validation/test_transactions_study.py) --------------------
 @pytest.mark.parametrize(
     ("retry", "tries", "shop"),
     [

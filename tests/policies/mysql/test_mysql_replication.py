@@ -143,7 +143,7 @@ def test_the_most_advanced_replica_is_promoted(
 
 
 def test_a_paused_source_serves_its_waiting_clients_before_the_operator_demotes_it() -> None:
-    """A real source did so twice in schedule mysql-8 of experiments/differential.py."""
+    """A real source did so twice in schedule mysql-8 of experiments/validation/differential.py."""
     settings = {"replication": "async", "promote_after": "2s", "errant_transactions": "discard"}
     pause = {"kind": "pause", "nodes": [0], "at": "2s", "for": "5s"}
     scenario = {"policy": "mysql", "nodes": 3, "settings": settings, "faults": [pause]}

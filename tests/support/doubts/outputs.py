@@ -112,7 +112,7 @@ class OverwrittenTrials:
         import_module("capray.commands.support.sweeps.live_page").WAIT_S = 3600
         # A comparison with a real run rightly drops the doubt "unsettled", which has a test of its own.
         # Keeping that doubt here checks that these reports would mark any lower bound.
-        comparison = import_module("capray.addons.builtin_studies.real_comparison")
+        comparison = import_module("capray.addons.validation.real_comparison")
         comparison._within_measured_time = lambda reading: reading
 
     def simulate(self, scenario: Any, seed: int = 0, *_: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Give experiments/differential.py one stored real trial to judge, so that it needs no server."""
+"""Give experiments/validation/differential.py one stored real trial to judge, so that it needs no server."""
 
 import json
 import shutil
@@ -25,7 +25,7 @@ def copy_first_schedule(folder: Path) -> None:
 
 def simulate_locally() -> None:
     """Make the script simulate two seeds in this process, which overwrites their rows."""
-    from capray.addons.builtin_studies.differential import accuracy, judge
+    from capray.addons.validation.differential import accuracy, judge
     from capray.commands import differential
     from capray.ray_actors.engines.engine import Engine, EngineConfig
 

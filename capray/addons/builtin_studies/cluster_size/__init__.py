@@ -10,8 +10,8 @@ from capray.addons.builtin_studies.cluster_size.report import (
     compare_real_trials,
     line_name,
 )
-from capray.addons.builtin_studies.differential.partition_sides import SIDES
-from capray.addons.builtin_studies.policy_presets import AS_MEASURED
+from capray.addons.validation.differential.partition_sides import SIDES
+from capray.addons.validation.policy_presets import AS_MEASURED
 
 __all__ = [
     "AS_MEASURED",

@@ -10,13 +10,13 @@ from typing import NamedTuple
 import polars as pl
 
 from capray.addons.builtin_studies.cluster_size.scenarios import is_comparable
-from capray.addons.builtin_studies.differential.partition_sides import (
+from capray.addons.validation.differential.partition_sides import (
     SIDES,
     agrees,
     compare_sides,
     tabulate_sides,
 )
-from capray.addons.builtin_studies.differential.predictions import VERDICTS
+from capray.addons.validation.differential.predictions import VERDICTS
 from capray.common.atomic_write import write_file
 from capray.common.display_table import DisplayTable
 from capray.common.plain_data import Row

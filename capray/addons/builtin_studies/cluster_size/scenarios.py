@@ -6,7 +6,7 @@ therefore lists the digests of its real trials, and those of its simulations on 
 
 from collections.abc import Sequence
 
-from capray.addons.builtin_studies.real_comparison import is_measured_scenario
+from capray.addons.validation.real_comparison import is_measured_scenario
 from capray.common.plain_data import Row
 
 CHECKED_SIZES = (3, 9)  # The real clusters have from 3 to 9 nodes.

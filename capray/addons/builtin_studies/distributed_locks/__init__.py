@@ -2,7 +2,7 @@
 
 from capray.addons.builtin_studies.distributed_locks.metrics import answers, row_of
 from capray.addons.builtin_studies.distributed_locks.report import page
-from capray.addons.builtin_studies.policy_presets import AS_MEASURED
+from capray.addons.validation.policy_presets import AS_MEASURED
 from capray.errors import invalid_value
 from capray.sweep.study_framework.study import only_value
 

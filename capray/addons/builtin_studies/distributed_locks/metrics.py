@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import (
+from capray.addons.validation.real_comparison import (
     is_measured_scenario,
     require_enough_trials,
 )

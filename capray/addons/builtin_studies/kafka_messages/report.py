@@ -5,14 +5,14 @@ from dataclasses import dataclass
 from statistics import fmean
 from typing import Any, NamedTuple
 
-from capray.addons.builtin_studies.findings import describe_worst, name_losing_settings
 from capray.addons.builtin_studies.kafka_messages.trial_metrics import (
     FATES,
     LOST,
     NO_ANSWER,
     read_fate,
 )
-from capray.addons.builtin_studies.measured_outages import read_losses
+from capray.addons.validation.findings import describe_worst, name_losing_settings
+from capray.addons.validation.measured_outages import read_losses
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, format_count, percent
 from capray.measures.readings import combine

@@ -5,7 +5,7 @@ measurements.toml has the measured values, the sources and the known causes of d
 
 from typing import Any, NamedTuple
 
-from capray.addons.builtin_studies.real_measurements import Measurement, load_measurements
+from capray.addons.validation.real_measurements import Measurement, load_measurements
 
 AT_S = 10  # The start of the fault.
 MEASUREMENTS = load_measurements("capray.addons.builtin_studies.mongodb")

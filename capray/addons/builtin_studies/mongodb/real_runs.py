@@ -11,7 +11,7 @@ from capray.addons.builtin_studies.mongodb.real_data import (
     RealMeasurement,
 )
 from capray.addons.builtin_studies.mongodb.trial_metrics import read_metric
-from capray.addons.builtin_studies.real_comparison import compare_if_measured, explain_difference
+from capray.addons.validation.real_comparison import compare_if_measured, explain_difference
 from capray.common.plain_data import Row
 from capray.summaries.study_ranges import format_range
 from capray.sweep.grid import Variant

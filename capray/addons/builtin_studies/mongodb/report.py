@@ -21,7 +21,7 @@ from capray.addons.builtin_studies.mongodb.real_runs import (
     tabulate_real_vs_simulated,
 )
 from capray.addons.builtin_studies.mongodb.trial_metrics import COMPARED_METRICS, SHARES
-from capray.addons.builtin_studies.real_comparison import (
+from capray.addons.validation.real_comparison import (
     describe_real_agreement,
     plot_real_comparison,
     tabulate_verdicts,

@@ -2,8 +2,8 @@
 
 from itertools import pairwise
 
-from capray.addons.builtin_studies.measured_outages import read_losses, read_outage, unended_column
 from capray.addons.builtin_studies.mongodb.real_data import AT_S
+from capray.addons.validation.measured_outages import read_losses, read_outage, unended_column
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.readings import Reading

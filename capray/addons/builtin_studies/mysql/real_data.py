@@ -8,8 +8,8 @@ from typing import Any
 
 import msgspec
 
-from capray.addons.builtin_studies.real_measurements import load_measurements
-from capray.addons.builtin_studies.transactions.configurations import BUSY, LOCAL
+from capray.addons.validation.real_measurements import load_measurements
+from capray.addons.validation.transactions.configurations import BUSY, LOCAL
 from capray.sweep.grid import Grid, Variant
 
 FAULT_AT_S = 4.2

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from capray.addons.builtin_studies.findings import describe_costs
 from capray.addons.builtin_studies.mysql.real_data import MEASUREMENTS, REAL
 from capray.addons.builtin_studies.mysql.trial_metrics import read_metric, read_mode_metric
-from capray.addons.builtin_studies.range_page import RangeReport
-from capray.addons.builtin_studies.real_comparison import compare_if_measured, summarize_trials
+from capray.addons.validation.findings import describe_costs
+from capray.addons.validation.range_page import RangeReport
+from capray.addons.validation.real_comparison import compare_if_measured, summarize_trials
 from capray.common.plain_data import Row
 from capray.measures.readings import Reading
 from capray.sweep.grid import Point, Sweep, points

@@ -9,15 +9,15 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 
-from capray.addons.builtin_studies.measured_outages import (
+from capray.addons.builtin_studies.mysql.real_data import FAULT_AT_S
+from capray.addons.validation.measured_outages import (
     STANDARD,
     is_unended,
     read_losses,
     read_outage,
     unended_column,
 )
-from capray.addons.builtin_studies.mysql.real_data import FAULT_AT_S
-from capray.addons.builtin_studies.transactions.trial_metrics import measure_bank, measure_on_call
+from capray.addons.validation.transactions.trial_metrics import measure_bank, measure_on_call
 from capray.common.plain_data import Row
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from capray.addons.builtin_studies.real_comparison import is_measured_scenario
+from capray.addons.validation.real_comparison import is_measured_scenario
 from capray.common.atomic_write import write_file
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, join_names

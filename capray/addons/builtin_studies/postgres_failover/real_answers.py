@@ -11,7 +11,7 @@ from capray.addons.builtin_studies.postgres_failover.real_data import (
     RealMeasurement,
 )
 from capray.addons.builtin_studies.postgres_failover.trial_metrics import read_metric
-from capray.addons.builtin_studies.real_comparison import compare_if_measured, summarize_trials
+from capray.addons.validation.real_comparison import compare_if_measured, summarize_trials
 from capray.common.plain_data import Row
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by

@@ -5,7 +5,7 @@ measurements.toml has the measured values, the method and the known causes of di
 
 from typing import Any, NamedTuple
 
-from capray.addons.builtin_studies.real_measurements import load_measurements
+from capray.addons.validation.real_measurements import load_measurements
 
 AT_S, LASTS_S = 20, 60
 WATCHED_S = 60  # How long the real clients kept writing after the fault.

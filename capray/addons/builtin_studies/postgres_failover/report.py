@@ -3,8 +3,8 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from capray.addons.builtin_studies.findings import describe_costs
-from capray.addons.builtin_studies.range_page import RangeReport
+from capray.addons.validation.findings import describe_costs
+from capray.addons.validation.range_page import RangeReport
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.sweep.grid import Sweep, Variant

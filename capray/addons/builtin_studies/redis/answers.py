@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import compare_measurement, is_measured_scenario
-from capray.addons.builtin_studies.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
+from capray.addons.validation.real_comparison import compare_measurement, is_measured_scenario
+from capray.addons.validation.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.replica import SECOND

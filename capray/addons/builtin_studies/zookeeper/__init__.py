@@ -1,6 +1,5 @@
 """The code that measures and reports the trials of experiments/zookeeper_minority.py."""
 
-from capray.addons.builtin_studies.real_comparison import RECOVERY_TITLES
 from capray.addons.builtin_studies.zookeeper.finding import LEADER_SIDES
 from capray.addons.builtin_studies.zookeeper.metrics import (
     LIMIT,
@@ -12,6 +11,7 @@ from capray.addons.builtin_studies.zookeeper.metrics import (
     row_of,
 )
 from capray.addons.builtin_studies.zookeeper.report import Report
+from capray.addons.validation.real_comparison import RECOVERY_TITLES
 from capray.errors import invalid_value, show_us
 from capray.sweep.study_framework.partition_options import partition_seconds, require_two_sides
 from capray.sweep.study_framework.study import only_value

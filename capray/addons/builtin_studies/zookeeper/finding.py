@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from capray.addons.builtin_studies.findings import describe_worst, worst_of
 from capray.addons.builtin_studies.zookeeper.metrics import LIMIT, TICK
+from capray.addons.validation.findings import describe_worst, worst_of
 from capray.summaries.study_ranges import format_range, format_rounded
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by
 from capray.sweep.study_framework.partition_options import partition_seconds

@@ -5,14 +5,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.real_comparison import (
+from capray.addons.validation.real_comparison import (
     compare_measurement,
     is_measured_scenario,
     qualify_measured,
     recovery_with_idle_time,
     value_as_measured,
 )
-from capray.addons.builtin_studies.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
+from capray.addons.validation.real_server_runs.data import LONGER_PARTITIONS, MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.errors import duration_us
 from capray.measures.inputs.phases import is_ok, kind_of
@@ -42,7 +42,7 @@ TITLES = {
 }
 MEASURED_SHAPES = {"follower_cut": "majority", "leader_cut": "leader-minority"}
 MEASURED_CUT = "10s"
-# The real partitions began 1.5 to 2 s after a tick (see experiments/real_servers.py).
+# The real partitions began 1.5 to 2 s after a tick (see experiments/validation/real_servers.py).
 MEASURED_PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
 # The name of each metric in the files of real measurements.
 REAL_METRICS = {

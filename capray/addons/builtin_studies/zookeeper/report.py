@@ -5,13 +5,13 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.range_page import RangeReport
 from capray.addons.builtin_studies.zookeeper.finding import (
     LEADER_SIDES,
     describe_detection,
     timeout_point_of,
 )
 from capray.addons.builtin_studies.zookeeper.metrics import TITLES, answers_for_point
+from capray.addons.validation.range_page import RangeReport
 from capray.common.plain_data import Row
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by

@@ -1,0 +1,1 @@
+"""The metrics, the verdicts and the report of experiments/validation/ladder.py."""
