@@ -9,6 +9,5 @@ Read its files in this order:
 3. `net/transport.py`, `net/lane.py` and `net/sockets.py` decide whether and when a message arrives.
 4. `net/network.py`, `net/active_fault.py` and `net/fault_and_tcp_timers.py` apply faults, and
    `net/settling.py` decides when the trial ends.
-5. `windowed.py` and `host_turn_scheduler.py` contain the event loop for Ray actors, and
-   `arrival_recorder.py` records their predictions.
+5. `windowed.py` and `host_turn_scheduler.py` contain the event loop for Ray actors.
 """

@@ -48,7 +48,7 @@ ARGUMENTS = {  # The argument of `run_sweep` that stands for each option of `cap
 def run_sweep(
     sweep: Sweep,
     directory: str | Path,
-    engine: EngineConfig | str = "mixed",
+    engine: EngineConfig | str = "tasks",
     address: str | None = None,
     in_flight: int | None = None,
     progress: ProgressFunction | ProgressObserver | None = None,
@@ -71,8 +71,8 @@ def run_sweep(
     Args:
         sweep: The specification of the sweep.
         directory: The results directory, which is created if necessary.
-        engine: The name of the engine, such as `"local"`, `"tasks"`, `"actors"` or `"mixed"`, or
-            an `EngineConfig` with all engine options.
+        engine: The name of the engine, such as `"tasks"`, `"actors"` or `"local"`, or an
+            `EngineConfig` with all engine options.
         address: The address of an existing Ray cluster, as in `capray sweep --address`.
         in_flight: The most trials that run on the Ray actors at the same time, as in `--in-flight`.
         progress: A function that is called as trials finish. The function receives five arguments:
@@ -145,32 +145,21 @@ def _run_stage(
 ) -> None:
     """Run the trials of `stage` that the directory lacks, and append their rows.
 
-    A stored trial runs too if an interruption has prevented its repetition on actors, and `runner`
-    can make up for that. Raises TrialsFailed if the engine loses a trial or returns one twice.
+    Raises TrialsFailed if the engine loses a trial or returns one twice.
     """
-    missing = set()
-    unconfirmed = []
-    for job in stage.jobs:
-        keys = stage.row_keys_of_job(job.key)
-        if not stored.claim(keys):
-            missing.add(job.key)
-        if job.key in missing or any(map(stored.log.awaits_cross_check_on_actors, keys)):
-            unconfirmed.append(job)
-    repeated = runner.choose_jobs_to_repeat(unconfirmed)
-    selected = missing | {job.key for job in repeated}
-    jobs = [job for job in unconfirmed if job.key in selected]
+    jobs = [job for job in stage.jobs if not stored.claim(stage.row_keys_of_job(job.key))]
     if jobs:
         runner.forecast(jobs)
-    tracker.begin_stage(stage, jobs, repeated)
+    tracker.begin_stage(stage, jobs)
     if not jobs:
         return
 
     stored.begin_stage()
     ledger = JobLedger(jobs)
-    for (number, outcome, _), site in runner.run(stage, jobs, repeated):
-        ledger.enter_result(number, is_preliminary=site.awaits_actors)
+    for (number, outcome, _), site in runner.run(stage, jobs):
+        ledger.enter_result(number)
         row = stored.append(stage.jobs[number], stage.places[number], outcome, site)
-        tracker.count(stage.jobs[number], row, site)
+        tracker.count(stage.jobs[number], row)
     ledger.require_all_results()
 
 

@@ -38,7 +38,7 @@ def test_a_notebook_moves_from_its_own_ray_to_the_cluster(lab):
         output = notebook.run(f"sweep('there', address='{CLIENT_ADDRESS}')")
     assert f"The trials ran on the Ray cluster at {CLIENT_ADDRESS}." in output
     assert list(lab.workers[0].tmp.glob("ray/*/runtime_resources/working_dir_files/*/mydb.py"))
-    assert lab.laptop.read_manifest("there")["cross_checked"] == 1
+    assert lab.laptop.read_manifest("there")["ran_on"]["tasks"] == 2
     assert lab.laptop.read_manifest("there")["digest"] == lab.local_digest(2)
 
 

@@ -186,7 +186,7 @@ def test_sweeps_in_one_namespace_wait_on_a_busy_cluster_and_share_its_only_free_
     other_jobs = [ray.util.placement_group([{"CPU": 1}]) for _ in range(2)]
     try:
         ray.get([group.ready() for group in other_jobs])
-        drivers = [lab.sweep(engine, OWN_INIT) for engine in ("actors", "mixed")]
+        drivers = [lab.sweep(engine, OWN_INIT) for engine in ("actors", "tasks")]
         for driver in drivers:
             driver.wait_until(lambda it=driver: "the Ray cluster has a free CPU" in it.output)
         assert machine.node_id not in lab.machines_that_had_actors()
@@ -196,15 +196,16 @@ def test_sweeps_in_one_namespace_wait_on_a_busy_cluster_and_share_its_only_free_
         for group in other_jobs:
             ray.util.remove_placement_group(group)
     assert [manifest["digest"] for manifest in manifests] == [local_digest] * 2
-    assert [manifest["ran_on"]["actors"] for manifest in manifests] == [32, 2]
+    assert [manifest["ran_on"]["actors"] for manifest in manifests] == [32, 0]
 
 
-def test_a_sweep_finishes_inside_a_ray_task_that_holds_the_only_cpu(lab, local_digest):
+@pytest.mark.parametrize("engine", ["tasks", "actors"])
+def test_a_sweep_finishes_inside_a_ray_task_that_holds_the_only_cpu(lab, local_digest, engine):
     lab.add_machine(1)
-    driver = lab.sweep("mixed", f"{OWN_INIT}; ray.get(ray.remote(run).remote()); sys.exit()")
+    driver = lab.sweep(engine, f"{OWN_INIT}; ray.get(ray.remote(run).remote()); sys.exit()")
     manifest = driver.finish()
     assert manifest["digest"] == local_digest
-    assert manifest["cross_checked"] == 2
+    assert manifest["ran_on"][engine] == 32
 
 
 def test_a_fleet_that_fits_no_machine_is_refused_before_anything_is_written(lab, local_digest):
@@ -228,17 +229,18 @@ def edited(tmp_path_factory):
     return {"EDITED": str(package.parent)}
 
 
-def test_the_workers_of_a_ray_job_run_the_drivers_edited_model(lab, local_digest, edited):
+@pytest.mark.parametrize("engine", ["tasks", "actors"])
+def test_the_workers_of_a_ray_job_run_the_drivers_edited_model(lab, local_digest, edited, engine):
     edited_digest = lab.sweep("local", variables=edited).finish()["digest"]
     assert edited_digest != local_digest
     job = json.dumps({"runtime_env": {"env_vars": {"OF_THE_JOB": "1"}}, "metadata": {}})
     in_job = {"RAY_ADDRESS": lab.address, "RAY_JOB_CONFIG_JSON_ENV_VAR": job}
-    driver = lab.sweep("mixed", variables=edited | in_job, address=None)
+    driver = lab.sweep(engine, variables=edited | in_job, address=None)
     driver.wait_until(lab.demand)
     lab.add_machine(2)
     manifest = driver.finish()
     assert manifest["digest"] == edited_digest
-    assert manifest["cross_checked"] == 2
+    assert manifest["ran_on"][engine] == 32
     assert f"The trials run on the cluster in RAY_ADDRESS, {lab.address}." in driver.output
 
 

@@ -47,13 +47,12 @@ def run(command, folder, **variables):
     return done
 
 
-def sweep(folder, engine="mixed", program=CAPRAY, **variables):
+def sweep(folder, engine="actors", program=CAPRAY, **variables):
     """Run the small sweep, check its report and that Ray has run trials, and return its digest."""
     done = run([*program, *SWEEP.split(), "--engine", engine, "--out", "out"], folder, **variables)
     assert "token" not in done.stderr
     assert "<svg" in (folder / "out/report.html").read_text()
-    if engine in ("mixed", "actors"):
-        assert '"actors"' in (folder / "out/ran_on.jsonl").read_text()
+    assert f'"{engine}"' in (folder / "out/ran_on.jsonl").read_text()
     return json.loads(done.stdout.splitlines()[-1])["digest"]
 
 
@@ -86,7 +85,7 @@ def test_the_emulation_reaches_capray(macos, tmp_path):
     assert run([sys.executable, "-c", code], tmp_path, **macos).stdout == "False False\n"
 
 
-@pytest.mark.parametrize("engine", ["local", "tasks", "mixed", "actors"])
+@pytest.mark.parametrize("engine", ["local", "tasks", "actors"])
 def test_macos_runs_a_sweep_on_every_engine(engine, macos, tmp_path, local_results, local_digest):
     assert sweep(tmp_path, engine, **macos) == local_digest
     run([*CAPRAY, "compare", local_results, "out", "--out", "both"], tmp_path, **macos)

@@ -61,13 +61,13 @@ def requested_cpus(pool, hosts=5, jobs=900, has_tasks=False):
         ([1], 0, [1], []),
         ([2], 0, [1], [1]),
         ([2], 3, [1, 1], [1]),
-        ([6], 0, [1, 2, 2], [1, 2]),
+        ([6], 0, [1, 2, 2], [1, 2, 2]),
         ([6], 3, [1, 2, 2], [1, 2, 2]),
         ([1, 1], 0, [1, 1], [1]),
-        ([8, 4, 1], 0, [1, 2, 2, 2, 2, 2], [1, 2, 2]),
+        ([8, 4, 1], 0, [1, 2, 2, 2, 2, 2], [1, 2, 2, 2, 2, 2]),
     ],
 )
-def test_fleets_fill_the_cluster_but_leave_cpus_for_tasks(
+def test_fleets_fill_the_cluster_but_leave_a_cpu_for_a_task(
     cluster, cpus, number, alone, beside_tasks
 ):
     cluster.cpus = cpus
@@ -115,17 +115,10 @@ def test_only_the_first_fleet_of_a_sweep_inside_a_ray_task_has_no_reservation(cl
     assert requested_cpus(fleets.Fleets()) == [0, 2]
 
 
-@pytest.mark.parametrize(
-    ("nodes", "trials", "number", "nodes_per_actor"),
-    [(5, 9, 2, 1), (5, 900, 8, 1), (20, 900, 2, 1), (120, 900, 1, 3)],
-)
-def test_mixed_engine_starts_only_the_actors_that_are_needed_and_fit_in_memory(
-    cluster, nodes, trials, number, nodes_per_actor
-):
-    cluster.cpus, cluster.actors, pool = [16], 100, fleets.Fleets()
-    pool.memory_fraction, pool.may_share_actors = 0.5, True
-    assert len(requested_cpus(pool, nodes, trials)) == number
-    assert pool.nodes_per_actor == nodes_per_actor
+@pytest.mark.parametrize(("nodes", "trials", "number"), [(5, 9, 2), (5, 900, 8), (20, 900, 4)])
+def test_only_the_fleets_start_that_are_needed_and_fit_in_memory(cluster, nodes, trials, number):
+    cluster.cpus, cluster.actors = [16], 100
+    assert len(requested_cpus(fleets.Fleets(), nodes, trials)) == number
 
 
 def test_a_packed_fleet_must_fit_on_one_machine(cluster):

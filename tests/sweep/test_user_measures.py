@@ -92,7 +92,7 @@ long = pytest.mark.skipif(
     [
         "local",
         pytest.param("tasks", marks=pytest.mark.ray),
-        pytest.param("mixed", marks=[pytest.mark.ray, long]),
+        pytest.param("actors", marks=[pytest.mark.ray, long]),
     ],
 )
 @pytest.mark.extended

@@ -26,8 +26,6 @@ from capray.addons.benchmarks.timing import local_rate, measure_interleaved
 from capray.addons.builtin_studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
 from capray.errors import TrialFailure, TrialsFailed
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.ray_actors.engines.mixed_engine import MOST_NODE_ACTORS
-from capray.ray_actors.jobs.cross_check import outcome_or_failure_if_runs_differ
 from capray.ray_actors.jobs.trial_jobs import Job, Outcome
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
@@ -36,9 +34,10 @@ from capray.sweep.run import run_sweep
 from capray.sweep.running.stages import Stage
 from capray.sweep.running.trial_rows import build_default_row
 
-ENGINES: Final = ("local", "tasks", "actors", "mixed")
+ENGINES: Final = ("local", "tasks", "actors")
 NODES: Final = (3, 5, 9, 25, 100)
 TRIALS: Final = (100, 1_000)
+MOST_COMPARED_NODES: Final = 9
 READ_CPU_EVERY_S: Final = 0.5
 RATE: Final = 25.0  # Operations per second for the whole cluster, as in the sweep on 5 nodes.
 
@@ -94,50 +93,40 @@ def engine_figures(share: int = 1) -> Iterator[Figure]:
 
 
 def actor_figures() -> Iterator[Figure]:
-    """Yield the times of `mixed` and `actors` against `tasks` on the default grid up to 9 nodes.
+    """Yield the times of `actors` against `tasks` on the default grid up to 9 nodes.
 
-    The first seed, which `capray sweep` runs on actors, is measured alone and then with all seeds.
+    The first seed is measured alone and then with all seeds.
     """
     sweep = build_partition_sweep("default")
-    jobs = [job for job in jobs_of(sweep) if job.scenario.nodes <= MOST_NODE_ACTORS]
+    jobs = [job for job in jobs_of(sweep) if job.scenario.nodes <= MOST_COMPARED_NODES]
     first_seed = [job for job in jobs if job.seed == sweep.first_seed]
     yield from compare_actors_with_tasks("first_seed", first_seed)
     yield from compare_actors_with_tasks("all_seeds", jobs)
 
 
 def compare_actors_with_tasks(name: str, jobs: list[Job]) -> Iterator[Figure]:
-    """Run `jobs` on three engines, and yield the times and the number of identical digests.
+    """Run `jobs` on both engines, and yield the times and the number of identical digests.
 
-    The time of `mixed` covers both a run of all jobs in tasks and the run of the first seed on
-    actors from its predictions. The engine `actors` has no predictions. The times include computing
-    the metrics and starting the actors, but not starting Ray. Raises TrialsFailed if a trial fails
-    or has different results on two engines.
+    The times include computing the metrics and starting the actors, but not starting Ray. Raises
+    TrialsFailed if a trial fails or has different results on the two engines.
     """
     from capray.ray_actors.cluster.ray_cluster import start_ray
 
     start_ray("local")
     tasks = _time_engine("tasks", jobs)
-    for engine in ("mixed", "actors"):
-        timed = _time_engine(engine, jobs)
-        for key, scenario, seed in jobs:
-            row = timed.rows[key]
-            # `mixed` reports its own disagreements as failures, whose reason must be kept.
-            outcome = (
-                row
-                if isinstance(row, TrialFailure)
-                else outcome_or_failure_if_runs_differ(row, tasks.rows[key])
-            )
+    actors = _time_engine("actors", jobs)
+    for key, scenario, seed in jobs:
+        trial = f"{scenario.policy} with seed {seed}"
+        for outcome in (tasks.rows[key], actors.rows[key]):
             if isinstance(outcome, TrialFailure):
-                raise TrialsFailed(f"{scenario.policy} with seed {seed}: {outcome.reason}")
-        prefix, count = f"{engine}_vs_tasks_{name}", len(jobs)
-        yield make_bench_result(f"{prefix}_time", timed.wall_s, "s", "tasks", tasks.wall_s)
-        if tasks.cpu_s:  # Only Linux reports the CPU time of Ray's processes.
-            yield make_bench_result(f"{prefix}_cpu_time", timed.cpu_s, "s", "tasks", tasks.cpu_s)
-        if engine == "mixed":
-            yield make_bench_result(
-                f"{prefix}_predicted", timed.predicted, "trials", "all trials", count
-            )
-        yield make_bench_result(f"{prefix}_same_digest", count, "trials", "all trials", count)
+                raise TrialsFailed(f"{trial}: {outcome.reason}")
+        if actors.rows[key] != tasks.rows[key]:
+            raise TrialsFailed(f"{trial} gave different results on actors and in a task")
+    prefix = f"actors_vs_tasks_{name}"
+    yield make_bench_result(f"{prefix}_time", actors.wall_s, "s", "tasks", tasks.wall_s)
+    if tasks.cpu_s:  # Only Linux reports the CPU time of Ray's processes.
+        yield make_bench_result(f"{prefix}_cpu_time", actors.cpu_s, "s", "tasks", tasks.cpu_s)
+    yield make_bench_result(f"{prefix}_same_digest", len(jobs), "trials", "all trials", len(jobs))
 
 
 class TimedRun(NamedTuple):
@@ -146,29 +135,24 @@ class TimedRun(NamedTuple):
     rows: dict[int, Outcome]
     wall_s: float
     cpu_s: float
-    predicted: int = 0  # The trials that ran on actors from a verified prediction.
 
 
 def _time_engine(engine: str, jobs: list[Job]) -> TimedRun:
     """Run `jobs` on an engine as a sweep does, and measure the time."""
-    rows, predicted = {}, 0
+    rows = {}
     with Engine(EngineConfig(engine=engine)) as opened:
-        on_actors = opened.choose_jobs_to_repeat_on_actors(jobs, jobs[0].seed)
         before, began = _read_cpu_seconds(), time.perf_counter()
         after, next_reading = dict(before), began
-        for result, site in opened.run_and_report_where_jobs_ran(
-            jobs, build_default_row, on_actors
-        ):
+        for result in opened.run(jobs, build_default_row):
             rows[result.key] = result.outcome
-            predicted += site.predicted
-            # Processes end during the run, because Ray stops idle workers and `mixed` its actors.
+            # Processes end during the run, because Ray stops idle workers.
             if time.perf_counter() >= next_reading:
                 after |= _read_cpu_seconds()
                 next_reading = time.perf_counter() + READ_CPU_EVERY_S
         wall_s, after = time.perf_counter() - began, after | _read_cpu_seconds()
     # Exited children do not count, because the previous run's actors may exit during this run.
     cpu_s = sum(own - before.get(process, (0.0,))[0] for process, (own, _) in after.items())
-    return TimedRun(rows, wall_s, cpu_s, predicted)
+    return TimedRun(rows, wall_s, cpu_s)
 
 
 def simpy_figures(turns: int = 8) -> Iterator[Figure]:

@@ -73,7 +73,5 @@ class RealSweepEngine(SweepEngine):
         if not weights:  # A sample would not show how the trials fit into batches.
             print_note(self.engine.describe_expected_duration(jobs))
 
-    def run(
-        self, stage: Stage, jobs: list[Job], repeated: list[Job]
-    ) -> Iterator[tuple[JobResult, Site]]:
+    def run(self, stage: Stage, jobs: list[Job]) -> Iterator[tuple[JobResult, Site]]:
         return self.engine.run(jobs, make_row_builder(self.sweep))

@@ -20,7 +20,7 @@ SWEEP_SECTIONS = {
     "Results and output": ("--out", "--fresh", "--check", "--open", "--all", "--json", "--help"),
     "Where trials run": ("--engine", "--address", "--database", "--server-path"),
     "Tuning Ray": (
-        *("--on-actors", "--in-flight", "--nodes-per-actor", "--fleets", "--placement"),
+        *("--in-flight", "--nodes-per-actor", "--fleets", "--placement"),
         *("--ray-calls", "--dashboard"),
     ),
 }

@@ -3,7 +3,6 @@
 - `local` runs trials one after another in this process (`trial_jobs.py`).
 - `tasks` runs each trial whole in a Ray task (`tasks.py`).
 - `actors` runs every node and the network as Ray actors (see the parent package).
-- `mixed` runs trials in tasks, and repeats some on actors to compare them (`mixed_engine.py`).
 
 This module imports Ray only when an engine needs it, because the import takes about a second.
 """
@@ -11,7 +10,7 @@ This module imports Ray only when an engine needs it, because the import takes a
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Self, cast
@@ -19,10 +18,9 @@ from typing import TYPE_CHECKING, Any, Self, cast
 import msgspec
 
 from capray.common.install_advice import command_to_install_extra
-from capray.errors import InputError, invalid_value, warn_input
+from capray.errors import InputError, invalid_value, refused_because, warn_input
 from capray.ray_actors.cluster.pickle_by_value import discard_pickles
 from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS
-from capray.ray_actors.engines.mixed_engine import MixedEngine
 from capray.ray_actors.engines.ray_session import RaySession
 from capray.ray_actors.jobs.job_ledger import require_each_job_once
 from capray.ray_actors.jobs.trial_jobs import (
@@ -43,10 +41,9 @@ if TYPE_CHECKING:
     from capray.ray_actors.engines.process_pool import ProcessPool
     from capray.ray_actors.fleet.fleets import Fleets
 
-ENGINES = ("mixed", "actors", "tasks", "local")
+ENGINES = ("actors", "tasks", "local")
 REAL = "real"  # This engine runs real servers. `capray.addons.real_servers.engine` implements it.
 PLACEMENTS = ("pack", "spread")
-ON_ACTORS = ("first-seed", "sample", "large")
 # Ray's dashboard imports these modules, which only `ray[default]` installs.
 DASHBOARD_MODULES = ("aiohttp", "aiohttp_cors", "opencensus", "prometheus_client")
 
@@ -63,7 +60,7 @@ class EngineConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The choice of an engine and its options, which are those of `capray sweep`.
 
     Attributes:
-        engine: One of `mixed`, `actors`, `tasks` and `local`, or `real` for real servers.
+        engine: One of `actors`, `tasks` and `local`, or `real` for real servers.
         address: The address of a running Ray cluster, `auto`, or `local` to start Ray on this
             machine. None joins the cluster in `RAY_ADDRESS`, and otherwise acts like `local`.
         in_flight: The most trials that run on the actors at once.
@@ -71,22 +68,18 @@ class EngineConfig(msgspec.Struct, frozen=True, kw_only=True):
         fleets: The number of network actors, each with its own node actors. The default, 0, starts
             one for every two CPUs, or fewer if there are few trials or little memory.
         placement: `pack` keeps a fleet on one machine, and `spread` distributes its node actors.
-        on_actors: The trials of a sweep that `mixed` runs on actors: the `first-seed` of every
-            point whose nodes fit on `MOST_NODE_ACTORS` actors, the same for `large` clusters of up
-            to `MOST_LARGE_ACTORS` actors, or a `sample`.
         ray_calls: Whether every turn of a node actor is a plain Ray call, even within one machine.
         dashboard: Whether a Ray that capray starts gets a dashboard.
         databases: For the engine `real`, the user's own databases, each as `module:Class`.
         server_path: For the engine `real`, directories that are searched for server programs.
     """
 
-    engine: str = "mixed"
+    engine: str = "tasks"
     address: str | None = None
     in_flight: int = DEFAULT_IN_FLIGHT
     nodes_per_actor: int = 1
     fleets: int = 0
     placement: str = "pack"
-    on_actors: str = "first-seed"
     ray_calls: bool = False
     dashboard: bool = False
     databases: tuple[str, ...] = ()
@@ -94,8 +87,7 @@ class EngineConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     def validate(self) -> None:
         """Raise InputError for an invalid option, and warn about options that have no effect."""
-        if self.engine not in (*ENGINES, REAL):
-            raise invalid_value("engine", self.engine, "one of " + ", ".join((*ENGINES, REAL)))
+        require_engine(self.engine, (*ENGINES, REAL))
         for option, values in (("database", self.databases), ("server-path", self.server_path)):
             if values and self.engine != REAL:
                 raise invalid_value(option, values[0], "--engine real beside it")
@@ -106,8 +98,6 @@ class EngineConfig(msgspec.Struct, frozen=True, kw_only=True):
             raise invalid_value("address", self.address, accepts)
         if self.placement not in PLACEMENTS:
             raise invalid_value("placement", self.placement, "one of " + ", ".join(PLACEMENTS))
-        if self.on_actors not in ON_ACTORS:
-            raise invalid_value("on-actors", self.on_actors, "one of " + ", ".join(ON_ACTORS))
         for name in ("in_flight", "nodes_per_actor"):
             if not 1 <= getattr(self, name) <= 1_000_000:
                 raise invalid_value(
@@ -134,12 +124,23 @@ class EngineConfig(msgspec.Struct, frozen=True, kw_only=True):
 ACTOR_OPTIONS = ("in_flight", "nodes_per_actor", "fleets", "placement", "ray_calls")
 # For each engine, the options that have no effect on it.
 IGNORED_OPTIONS = {
-    "local": ("address", *ACTOR_OPTIONS, "on_actors", "dashboard"),
-    "tasks": (*ACTOR_OPTIONS, "on_actors"),
-    "actors": ("on_actors",),
-    REAL: ("in_flight", "nodes_per_actor", "placement", "ray_calls", "on_actors", "dashboard"),
+    "local": ("address", *ACTOR_OPTIONS, "dashboard"),
+    "tasks": ACTOR_OPTIONS,
+    REAL: ("in_flight", "nodes_per_actor", "placement", "ray_calls", "dashboard"),
 }
 DEFAULT_CONFIG = EngineConfig()
+
+
+def require_engine(engine: str, choices: Collection[str]) -> None:
+    """Raise InputError unless `engine` is one of `choices`."""
+    if engine == "mixed":
+        reason = (
+            "that engine was removed. Use tasks, or actors to run each node as a Ray actor. Both "
+            "give the same results"
+        )
+        raise refused_because("engine", engine, reason)
+    if engine not in choices:
+        raise invalid_value("engine", engine, f"one of {', '.join(choices)}")
 
 
 def parse_fleet_count(text: str) -> int:
@@ -185,10 +186,6 @@ class Engine:
         self.fleets: Fleets | None = None
         self.pool: ProcessPool | None = None
         self.session = RaySession(where.address, where.dashboard, show_status)
-        self.mixed = MixedEngine(
-            self.session, self._get_fleets, where.on_actors, where.nodes_per_actor, where.in_flight
-        )
-        self.compared_policies = self.mixed.compared_policies
 
     def __enter__(self) -> Self:
         discard_pickles()
@@ -221,17 +218,11 @@ class Engine:
         """Run jobs, and yield the result of each job once, when it finishes.
 
         If `process_record` is given, each result holds `process_record(scenario, record)` instead
-        of the trial's record. The engine `mixed` repeats a random sample of the jobs on node
-        actors, and checks that both runs agree.
+        of the trial's record.
         """
         listed = as_jobs(jobs)
         self._require_local_memory(listed)
-        if self.where.engine == "mixed":
-            results = self.mixed.run_with_sample(listed, process_record)
-        else:
-            results = (
-                result for result, _ in self.run_and_report_where_jobs_ran(listed, process_record)
-            )
+        results = (it for it, _ in self.run_and_report_where_jobs_ran(listed, process_record))
         return require_each_job_once(listed, results)
 
     def run_on_all_cores(
@@ -248,13 +239,6 @@ class Engine:
         calls = [(scenario, seed, process_record) for _, scenario, seed in jobs]
         outcomes = self.pool.run(run_trial_catching_failure, calls)
         return (JobResult(jobs[number][0], outcome) for number, outcome in outcomes)
-
-    def choose_jobs_to_repeat_on_actors(
-        self, jobs: list[Job], first_seed: int | None = None
-    ) -> list[Job]:
-        """Return the jobs that `mixed` runs again on node actors, or [] for other engines."""
-        is_mixed = self.where.engine == "mixed"
-        return self.mixed.choose_jobs_to_repeat(jobs, first_seed) if is_mixed else []
 
     def require_memory_for(self, jobs: list[Job]) -> None:
         """Raise InputError if the memory does not suffice for the largest job.
@@ -278,23 +262,13 @@ class Engine:
             require_memory_for_trial(max(scenarios, key=estimate_memory_bytes))
 
     def run_and_report_where_jobs_ran(
-        self,
-        jobs: Sequence[JobTuple],
-        process_record: RecordProcessor | None = None,
-        on_actors: Sequence[Job] = (),
+        self, jobs: Sequence[JobTuple], process_record: RecordProcessor | None = None
     ) -> Iterator[tuple[JobResult, Site]]:
-        """Run jobs, and yield each result together with the place where the job ran.
-
-        The engine `mixed` runs the jobs `on_actors`, which must be among `jobs`, a second time on
-        node actors. Such a job can be yielded twice, as `merge_results_of_repeated_jobs` describes.
-        Other engines ignore `on_actors`.
-        """
+        """Run jobs, and yield each result together with the place where the job ran."""
         if self.where.engine == "actors":
             return self._run_on_actors(as_jobs(jobs), process_record)
         if self.where.engine == "tasks":
             return self._run_in_tasks(as_jobs(jobs), process_record)
-        if self.where.engine == "mixed":
-            return self.mixed.run_sweep(as_jobs(jobs), process_record, list(on_actors))
         return ((result, LOCAL) for result in run_local(jobs, process_record))
 
     def _run_on_actors(
@@ -312,13 +286,14 @@ class Engine:
     def _run_in_tasks(
         self, jobs: list[Job], process_record: RecordProcessor | None
     ) -> Iterator[tuple[JobResult, Site]]:
-        left = yield from self.session.run_until_connected(jobs, jobs, process_record)
-        if left:
-            from capray.ray_actors.jobs.tasks import run_tasks
+        if not (jobs and self.session.try_to_connect()):
+            yield from ((result, LOCAL) for result in run_local(jobs, process_record))
+            return
+        from capray.ray_actors.jobs.tasks import run_tasks
 
-            sites: dict[int, Site] = {}
-            results = run_tasks(left, 0, process_record, sites, self.session.show_status)
-            yield from self.session.follow_run(results, sites)
+        sites: dict[int, Site] = {}
+        results = run_tasks(jobs, 0, process_record, sites, self.session.show_status)
+        yield from self.session.follow_run(results, sites)
 
     def _get_fleets(self) -> Fleets:
         from capray.ray_actors.fleet.fleets import Fleets

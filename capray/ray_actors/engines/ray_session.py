@@ -1,4 +1,4 @@
-"""Start or join Ray when an engine first needs it, and run trials without Ray until then.
+"""Start or join Ray when an engine first needs it.
 
 This module imports Ray only when it connects, because the import takes about a second.
 """
@@ -10,15 +10,7 @@ from weakref import WeakSet
 
 from capray.errors import InputError, TrialsFailed, print_note, warn_input
 from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS, resolve_address
-from capray.ray_actors.jobs.cross_check import PredictionStore
-from capray.ray_actors.jobs.trial_jobs import (
-    LOCAL,
-    Job,
-    JobResult,
-    RecordProcessor,
-    Site,
-    run_local,
-)
+from capray.ray_actors.jobs.trial_jobs import JobResult, Site
 
 
 def _is_connected_to_ray() -> bool:
@@ -77,7 +69,8 @@ class RaySession:
         """
         self.runs.add(run)
         self.used_cluster = self._cluster_address
-        return pair_with_sites(run, sites)
+        # A job has no site if every process that tried to run it died.
+        return ((result, sites.pop(result.key, Site("tasks"))) for result in run)
 
     def stop_runs(self) -> None:
         """End the unfinished runs, each of which then withdraws its work on the cluster.
@@ -135,44 +128,5 @@ class RaySession:
                 self.connect()
         except RayStartTimeout:
             self.timed_out = True
-            print_note(
-                "Ray did not start in time, so the remaining trials run locally without Ray."
-            )
+            print_note("Ray did not start in time, so the trials run locally without Ray.")
         return not self.timed_out
-
-    def run_until_connected(
-        self,
-        jobs: list[Job],
-        early: list[Job],
-        process_record: RecordProcessor | None,
-        predictions: PredictionStore | None = None,
-    ) -> Generator[tuple[JobResult, Site], None, list[Job]]:
-        """Run trials locally while Ray starts, yield their results, and return the remaining jobs.
-
-        Only the jobs `early`, which are among `jobs`, may run in child processes while a local Ray
-        starts. If Ray does not start in time, all other jobs run in this process, and none remain.
-        """
-        done = set()
-        is_local = resolve_address(self.address) == LOCAL_ADDRESS
-        if early and is_local and not self.timed_out and not _is_connected_to_ray():
-            from capray.ray_actors.jobs.early_trials import run_while_ray_starts
-
-            for result in run_while_ray_starts(
-                early, process_record, self.try_to_connect, predictions
-            ):
-                done.add(result.key)
-                yield result, LOCAL
-        left = [job for job in jobs if job.key not in done]
-        if left and self.try_to_connect():
-            return left
-        yield from ((result, LOCAL) for result in run_local(left, process_record))
-        return []
-
-
-def pair_with_sites(
-    results: Iterable[JobResult], sites: dict[int, Site]
-) -> Iterator[tuple[JobResult, Site]]:
-    """Yield each result with its entry in `sites`, which says where the result's job ran."""
-    for result in results:
-        # A job has no site if every process that tried to run it died.
-        yield result, sites.pop(result.key, Site("tasks"))

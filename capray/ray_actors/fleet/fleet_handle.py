@@ -29,7 +29,6 @@ from capray.ray_actors.cluster.worker_code import (
 from capray.ray_actors.fleet.reservation import Reservation
 from capray.ray_actors.jobs.trial_jobs import Job, JobTuple, RecordProcessor, estimate_trial_cost
 from capray.ray_actors.network_actor import NetworkActor
-from capray.simulation.arrival_recorder import Prediction
 
 # With this many calls pending, a fleet does not have to wait for a driver that is computing metrics,
 # or that needs several round trips through ray:// to react.
@@ -96,7 +95,6 @@ class FleetHandle:
     def _begin_start(self) -> None:
         self.unfinished: dict[int, Job] = {}
         self.unsent: list[Job] = []  # The jobs that are assigned but not sent yet.
-        self.predictions: dict[int, Prediction] = {}  # The predicted arrivals by job key.
         self.calls: deque[Any] = deque()  # The pending Ray calls, which complete in this order.
         self.machines: set[str] = set()  # Ray's ids of the machines that hold the group.
         self.last_busy = time.monotonic()
@@ -182,13 +180,11 @@ class FleetHandle:
         """Return the estimated CPU cost of this fleet's unfinished trials."""
         return sum(estimate_trial_cost(scenario) for _, scenario, _ in self.unfinished.values())
 
-    def assign(self, job: JobTuple, prediction: Prediction | None = None) -> None:
+    def assign(self, job: JobTuple) -> None:
         """Add `job` to the jobs that `submit_waiting_jobs` will send to this fleet's actors."""
         named = Job(*job)
         self.unfinished[named.key] = named
         self.unsent.append(named)
-        if prediction:
-            self.predictions[named.key] = prediction
 
     def submit_waiting_jobs(
         self, in_flight: int, process_record: RecordProcessor | None = None
@@ -209,11 +205,9 @@ class FleetHandle:
         while (
             self.state is FleetState.READY and self.unfinished and len(self.calls) < PENDING_CALLS
         ):
-            known = self.predictions
-            predictions = {job.key: known[job.key] for job in self.unsent if job.key in known}
             self.calls.append(
                 self.network.run_jobs_until_one_finishes.remote(
-                    self.unsent, in_flight, predictions, process_record
+                    self.unsent, in_flight, process_record
                 )
             )
             self.unsent = []

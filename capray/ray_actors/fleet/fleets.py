@@ -44,7 +44,6 @@ from capray.ray_actors.jobs.trial_jobs import (
 
 # With fewer trials than this, starting another fleet costs more than it saves.
 FEWEST_JOBS_PER_FLEET = 8
-FEWEST_ACTORS = 10  # `memory_fraction` never allows fewer actors than this on a machine.
 FLEETS_FOR_EMPTY_CLUSTER = 4  # The most fleets that are requested from a cluster without CPUs.
 # A fleet without trials keeps its CPUs this long, because the engine's next run may reuse it.
 IDLE_S = 10.0
@@ -81,8 +80,6 @@ class Fleets:
         self.placement = placement
         self.title = title
         self.ray_calls = ray_calls
-        self.memory_fraction = 1.0  # The fraction of each machine's memory that actors may use.
-        self.may_share_actors = False  # Whether `nodes_per_actor` may grow if no fleet fits.
         self.members: list[FleetHandle] = []  # The fleets that are running or requested.
         self.hosts = 0  # The size of the largest trial for which the members have memory.
         self.fleet_numbers = count()
@@ -120,7 +117,7 @@ class Fleets:
         lost: list[Job] = []
         granted = [fleet for fleet in self.members if not fleet.is_pending]
         while demand.has_tasks and sum(fleet.cpus for fleet in granted) >= max(1, cluster.cpus):
-            lost += self._remove([granted.pop()])  # The tasks need the last CPU.
+            lost += self._remove([granted.pop()])  # The task needs the last CPU.
         if demand.waiting:
             self._request(self._plan_further_fleets(demand, cluster, granted))
         elif not lost:
@@ -130,7 +127,7 @@ class Fleets:
                 for fleet in self.members
                 if not fleet.takes_jobs or (not fleet.unfinished and now > fleet.last_busy + IDLE_S)
             )
-        # The tasks of a sweep already show an autoscaler that CPUs are wanted.
+        # While a task runs, the fleets request only the CPUs that the cluster already has.
         asks_for_machines = not demand.has_tasks and cluster_can_grow()
         self.cpu_demand.follow(self.members if asks_for_machines else [], cluster)
         return lost
@@ -160,18 +157,11 @@ class Fleets:
 
         Raises InputError if the cluster has machines with CPUs, but they cannot hold the fleet.
         """
-        machines = self._usable_resources(cluster)
-        most_shared = max(hosts if self.may_share_actors else 0, self.nodes_per_actor)
-        for shared in range(self.nodes_per_actor, most_shared + 1):
-            if planned := plan_reservation(
-                ceil(hosts / shared), self.placement, machines, most_cpus
-            ):
-                if shared != self.nodes_per_actor:
-                    reason = f"{hosts} node actors do not fit into memory"
-                    print_note(f"{reason}, so each actor hosts up to {shared} nodes.")
-                    self.nodes_per_actor = shared
-                return planned
-        actors = ceil(hosts / most_shared) + 1
+        machines = list(cluster.machines.values())
+        node_actors = ceil(hosts / self.nodes_per_actor)
+        if planned := plan_reservation(node_actors, self.placement, machines, most_cpus):
+            return planned
+        actors = node_actors + 1
         sizes = [machine.memory_bytes for machine in machines]
         offer = f"the largest machine offers {format_memory(max(sizes))}"
         spread = "--placement spread on several machines"
@@ -179,7 +169,7 @@ class Fleets:
             offer = f"that cannot be divided among the machines' {format_memory(sum(sizes))}"
             spread = "--placement spread on more machines"
         remedies = f"{spread}, or --engine tasks"
-        for shared in range(most_shared + 1, hosts + 1):
+        for shared in range(self.nodes_per_actor + 1, hosts + 1):
             if plan_reservation(ceil(hosts / shared), self.placement, machines, most_cpus):
                 remedies = f"--nodes-per-actor {shared}, {remedies}"
                 break
@@ -187,13 +177,6 @@ class Fleets:
             f"engine: The {actors} actors for {hosts} nodes need "
             f"{format_memory(actors * bytes_per_actor())} of memory, but {offer}. Use {remedies}."
         )
-
-    def _usable_resources(self, cluster: ClusterState) -> list[Machine]:
-        least = FEWEST_ACTORS * bytes_per_actor()
-        return [
-            Machine(cpus, min(memory, max(least, memory * self.memory_fraction)))
-            for cpus, memory in cluster.machines.values()
-        ]
 
     def _plan_further_fleets(
         self, demand: Demand, cluster: ClusterState, granted: list[FleetHandle]
@@ -204,7 +187,7 @@ class Fleets:
         """
         smallest = self.plan_fleet(self.hosts, cluster)
         usual = self.plan_fleet(self.hosts, cluster, CPUS_PER_FLEET)
-        machines = self._usable_resources(cluster)
+        machines = list(cluster.machines.values())
         if self.number > usual.count_fitting(machines):
             usual = smallest
         busy = sum(bool(fleet.unfinished) for fleet in granted)
@@ -217,8 +200,7 @@ class Fleets:
             of_others = sum(
                 cpus for group, cpus in read_reserved_cpus().items() if group not in own
             )
-            usable = cluster.cpus - ceil(of_others)
-            allowed = usable - 1 if self.number else usable // 2
+            allowed = cluster.cpus - ceil(of_others) - 1  # The task needs one CPU.
             allowed -= sum(fleet.cpus for fleet in granted)
             while planned and sum(reservation.cpus for reservation in planned) > allowed:
                 planned.pop()
@@ -258,12 +240,12 @@ class Fleets:
             if missing[fleet.reservation] < 0:
                 self._remove([fleet])
         for reservation in missing.elements():
-            title = self.title_of_next_fleet()
+            title = self._title_of_next_fleet()
             machine = "" if self.members else self._machine_without_reservation(reservation)
             options = self.nodes_per_actor, self.placement, title, machine, self.ray_calls
             self.members.append(Fleet(*options, reservation=None if machine else reservation))
 
-    def title_of_next_fleet(self) -> str:
+    def _title_of_next_fleet(self) -> str:
         """Return a new pattern for the names of a fleet's actors, or "" if they have no names."""
         number = next(self.fleet_numbers)
         return self.title and f"{self.title} {{}} fleet {number} sweep {self.sweep_id}"

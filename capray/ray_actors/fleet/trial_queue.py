@@ -11,29 +11,22 @@ from dataclasses import dataclass
 
 from capray.ray_actors.fleet.fleet_handle import FleetHandle
 from capray.ray_actors.jobs.trial_jobs import Job, estimate_trial_cost
-from capray.simulation.arrival_recorder import Prediction
-
-# A fleet holds at most this many trials with a prediction. Each of their turns has so much work
-# that a few trials keep the fleet busy, and more trials would only take more memory.
-MOST_PREDICTED = 8
 
 
 @dataclass
 class FleetShare:
-    """The estimated cost and the numbers of the jobs that a fleet has, or that are kept for it."""
+    """The estimated cost and the number of the jobs that a fleet has, or that are kept for it."""
 
     fleet: FleetHandle
     cost: float
     jobs: int = 0
-    predicted_jobs: int = 0
 
 
 class TrialQueue:
     """The jobs that no fleet has yet."""
 
-    def __init__(self, jobs: list[Job], predictions: dict[int, Prediction]) -> None:
-        """Queue `jobs`, of which some have predicted messages in `predictions`."""
-        self.predictions = predictions
+    def __init__(self, jobs: list[Job]) -> None:
+        """Queue `jobs`, with the largest clusters first."""
         self.jobs: deque[Job] = deque()
         self.dealt_cost = _estimate_cost(jobs)  # The cost of the jobs that are not in the queue.
         self.put_first(jobs)
@@ -43,13 +36,12 @@ class TrialQueue:
         self.jobs.extendleft(sorted(jobs, key=self._position, reverse=True))
         self.dealt_cost -= _estimate_cost(jobs)
 
-    def _position(self, job: Job) -> tuple[bool, int, float, str, int]:
-        # Trials without a prediction go first, because they need by far the most turns. Larger
-        # clusters go next, because a fleet can add node actors only while it runs no trial. The
-        # estimate ignores the policy, so each policy's trials are dealt out in a row.
+    def _position(self, job: Job) -> tuple[int, float, str, int]:
+        # Larger clusters go first, because a fleet can add node actors only while it runs no trial.
+        # The estimate ignores the policy, so each policy's trials are dealt out in a row.
         key, scenario, _ = job
         cost = estimate_trial_cost(scenario)
-        return key in self.predictions, -scenario.hosts, -cost, scenario.policy, key
+        return -scenario.hosts, -cost, scenario.policy, key
 
     def deal(self, fleets: list[FleetHandle], most_jobs: int) -> None:
         """Assign queued jobs to the started fleets, each to the fleet with the least work.
@@ -59,9 +51,7 @@ class TrialQueue:
         shares = self._current_shares(fleets) if self.jobs else []
         kept = []
         while self.jobs:
-            shares = [
-                it for it in shares if it.jobs < most_jobs and it.predicted_jobs < MOST_PREDICTED
-            ]
+            shares = [it for it in shares if it.jobs < most_jobs]
             if not any(share.fleet.takes_jobs for share in shares):
                 break
             job = self.jobs.popleft()
@@ -69,9 +59,8 @@ class TrialQueue:
             share = min(shares, key=lambda share: share.cost)
             share.cost += cost
             share.jobs += 1
-            share.predicted_jobs += job.key in self.predictions
             if share.fleet.takes_jobs:
-                share.fleet.assign(job, self.predictions.get(job.key))
+                share.fleet.assign(job)
                 self.dealt_cost += cost
             else:
                 kept.append(job)
@@ -83,7 +72,7 @@ class TrialQueue:
         The fleets that have started come first in the list, so that they win ties.
         """
         started = [
-            FleetShare(fleet, fleet.estimated_load(), len(fleet.unfinished), len(fleet.predictions))
+            FleetShare(fleet, fleet.estimated_load(), len(fleet.unfinished))
             for fleet in fleets
             if fleet.takes_jobs
         ]

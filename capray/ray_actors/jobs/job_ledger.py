@@ -20,25 +20,16 @@ class JobLedger:
     def __init__(self, jobs: Iterable[JobTuple]) -> None:
         self.unfinished = Counter(key for key, _, _ in jobs)
         self.planned = self.unfinished.total()
-        self.preliminary: set[int] = set()
 
-    def enter_result(self, key: int, is_preliminary: bool = False) -> None:
-        """Note a result of the job `key`. Raises TrialsFailed if that job has already ended.
-
-        A preliminary result does not end the job, so a final result may follow. Either kind
-        satisfies `require_all_results`.
-        """
+    def enter_result(self, key: int) -> None:
+        """Note a result of the job `key`. Raises TrialsFailed if that job has already ended."""
         if not self.unfinished[key]:
             raise TrialsFailed(f"a trial ended twice or was never planned (job {key}). {ADVICE}")
-        if is_preliminary:
-            self.preliminary.add(key)
-        else:
-            self.unfinished[key] -= 1
+        self.unfinished[key] -= 1
 
     def require_all_results(self) -> None:
         """Raise TrialsFailed if a job has neither a result nor a failure."""
-        missing = sum(left for key, left in self.unfinished.items() if key not in self.preliminary)
-        if missing:
+        if missing := self.unfinished.total():
             raise TrialsFailed(
                 f"{missing:,} of {format_count(self.planned, 'trial')} ended with neither a result nor a failure. "
                 f"{ADVICE}"

@@ -14,7 +14,6 @@ from capray.errors import error_text, trial_failure
 from capray.ray_actors.jobs.watchdog import watch_for_stall
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
-from capray.simulation.arrival_recorder import ArrivalRecorder
 from capray.simulation.trial import Trial, garbage_collection_paused_for, gc_threshold
 
 # The trials that run on all fleets at once. With this many, a turn's overhead hardly counts. Each
@@ -33,20 +32,11 @@ SITE_KINDS: Final = ("actors", "tasks", "local")
 
 
 class Job(NamedTuple):
-    """A trial to run. The caller chooses the `key`, which must be unique and not negative."""
+    """A trial to run. The caller chooses the `key`, which must be unique."""
 
     key: int
     scenario: Scenario
     seed: int
-
-
-class FirstJob(Job):
-    """The first trial of a point of a sweep. Only the sweep's `Stage` creates such jobs.
-
-    The seed does not identify these trials, because a configuration can have a `seed_offset`.
-    """
-
-    __slots__ = ()
 
 
 @runtime_checkable
@@ -75,17 +65,11 @@ class Site(NamedTuple):
         kind: One of `SITE_KINDS`.
         machines: Ray's ids of the machines involved.
         nodes_per_actor: The most nodes that one actor hosted, or 0 without actors.
-        predicted: Whether the actors ran the whole trial from predicted messages, all verified.
-        awaits_actors: Whether the result is preliminary, because a run on actors will follow.
-        cross_checked: Whether the trial ran both on actors and elsewhere.
     """
 
     kind: str
     machines: frozenset[str] = frozenset()
     nodes_per_actor: int = 0
-    predicted: bool = False
-    awaits_actors: bool = False
-    cross_checked: bool = False
 
 
 LOCAL: Final = Site("local")
@@ -94,25 +78,6 @@ LOCAL: Final = Site("local")
 def as_jobs(jobs: Iterable[JobTuple]) -> list[Job]:
     """Return `jobs` as named tuples."""
     return [job if isinstance(job, Job) else Job(*job) for job in jobs]
-
-
-def select_first_jobs(jobs: list[Job]) -> list[Job]:
-    """Return the first trial of each point, which a sweep's first figure needs.
-
-    These are the jobs of the type `FirstJob`. If there are none, the jobs with the lowest seed are
-    returned.
-    """
-    lowest = min((job.seed for job in jobs), default=0)
-    marked: list[Job] = [job for job in jobs if isinstance(job, FirstJob)]
-    return marked or [job for job in jobs if job.seed == lowest]
-
-
-def toggle_actor_copy_key(key: int) -> int:
-    """Convert a job's key to the key of its second run on actors, or back.
-
-    The second run has a negative key, so 0 becomes -1 and -1 becomes 0.
-    """
-    return -1 - key
 
 
 def reduce_gc_frequency() -> None:
@@ -125,13 +90,11 @@ def run_trial_catching_failure(
     seed: int,
     process_record: RecordProcessor | None = None,
     tell: ProgressCallback | None = None,
-    recorder: ArrivalRecorder | None = None,
 ) -> Outcome:
     """Run one trial in this process, and return its outcome, or a TrialFailure if it raises.
 
-    `scenario` must be resolved. `tell` is called regularly with the trial's progress.
-    Alternatively, `recorder` records the messages that reach each node. Both are ignored if
-    `process_record` runs the trial itself (`RunsWholeTrials`).
+    `scenario` must be resolved. `tell` is called regularly with the trial's progress. It is
+    ignored if `process_record` runs the trial itself (`RunsWholeTrials`).
     """
     try:
         if isinstance(process_record, RunsWholeTrials):
@@ -140,15 +103,13 @@ def run_trial_catching_failure(
         # ends, so that the metrics can reuse its memory.
         with gc_threshold(5_000):
             with garbage_collection_paused_for(scenario):
-                record = _simulate(scenario, seed, tell, recorder)
+                record = _simulate(scenario, seed, tell)
             return process_record_catching_failure(scenario, record, process_record)
     except (Exception, SystemExit) as error:  # noqa: BLE001 (A policy may raise anything.)
         return trial_failure(error_text(error))
 
 
-def _simulate(
-    scenario: Scenario, seed: int, tell: ProgressCallback | None, recorder: ArrivalRecorder | None
-) -> Record:
+def _simulate(scenario: Scenario, seed: int, tell: ProgressCallback | None) -> Record:
     trial = Trial(scenario, seed)
     trial.skip_unobserved_syncs()
     step_us = scenario.end_us // PROGRESS_STEPS + 1
@@ -156,7 +117,8 @@ def _simulate(
         while tell is not None and trial.now + step_us < trial.end_us:
             trial.advance(trial.now + step_us)
             tell(trial.now, trial.end_us)
-        (recorder or ArrivalRecorder(enabled=False)).run_to_end(trial)
+        while trial.now < trial.end_us:
+            trial.advance(trial.end_us)
     return trial.build_record()
 
 

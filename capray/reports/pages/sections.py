@@ -23,7 +23,7 @@ from capray.summaries.captions.unsettled_trials import summarize_unsettled_trial
 from capray.summaries.curves.caption import describe_real_servers
 from capray.summaries.curves.correction_notes import describe_pending_corrections
 from capray.summaries.points.plot_series import normalize_rows
-from capray.sweep.running.trial_locations import describe_default_engine, describe_where_trials_ran
+from capray.sweep.running.trial_locations import describe_where_trials_ran
 from capray.sweep.storage.manifest import Manifest
 
 CAPTION = """
@@ -108,7 +108,7 @@ def run_section(rows: Sequence[Row], manifest: Manifest) -> str:
     )
     items = "".join(f"<dt>{name}</dt><dd class='{name}'>{text}</dd>" for name, text in plain_text)
     spec = json.dumps(manifest.get("spec", {}), indent=1, ensure_ascii=False)
-    engines = f"{describe_default_engine(manifest)} {describe_where_trials_ran(manifest)}".strip()
+    engines = describe_where_trials_ran(manifest)
     unsettled = summarize_unsettled_trials(filled) if manifest.get("kind") != "run" else ""
     return RUN.format(
         repetition=_describe_repetition(rows, manifest),
@@ -126,9 +126,7 @@ def summarize_engines(manifest: Manifest) -> str:
         return describe_where_trials_ran(manifest)
     total = sum(ran_on.values())
     trials = "Every trial" if on_actors == total else f"{on_actors:,} of the {total:,} trials"
-    is_checked = manifest.get("cross_checked") == on_actors
-    agreement = ", with the same results as without actors" if is_checked else ""
-    return f"{trials} ran on Ray actors{agreement}."
+    return f"{trials} ran on Ray actors."
 
 
 def _describe_repetition(rows: Sequence[Row], manifest: Manifest) -> str:

@@ -30,7 +30,6 @@ class Progress(NamedTuple):
     newest: Row | None = None  # The latest row, {} after a failure, or None when a stage begins.
     failed: int = 0
     reused: int = 0  # The stored trials that come from an earlier run.
-    awaiting_actors: int = 0  # The trials that have yet to be repeated on actors.
     cost_done: float = 0.0  # The estimated cost of this run's finished trials, or 0 if unknown.
     cost_total: float = 0.0
 
@@ -51,9 +50,6 @@ class ProgressObserver:
 
     def show_status(self, status: str) -> None:
         """Show how many CPUs of the Ray cluster are in use, or what the sweep is waiting for."""
-
-    def show_note(self, sentence: str) -> None:
-        """Show a sentence that explains the progress."""
 
 
 SILENT = ProgressObserver()
@@ -89,16 +85,14 @@ class ProgressLine(ProgressObserver):
         enough = min(100.0, max(total / 20, min(10.0, total / 2)))
         # A narrow terminal cuts off the end of the line.
         parts = [format_trial_counts(progress)]
-        if progress.awaiting_actors:  # These trials take longest, so no estimate would hold.
-            parts.append(f"{progress.awaiting_actors} left to repeat as a check")
-        elif progress.ended > self.untimed.ended and progress.ended - progress.reused >= enough:
+        if progress.ended > self.untimed.ended and progress.ended - progress.reused >= enough:
             parts.append(f"{format_time_left(self._estimate_seconds_left(progress))} left")
         self.fraction_done = progress.done / max(1, total)
         self.counts = ", ".join(parts)
         self.message_count = (
             f"{progress.messages / 1e6:.2f} M messages" if progress.messages else ""
         )
-        self._draw(is_last=progress.ended == total and not progress.awaiting_actors)
+        self._draw(is_last=progress.ended == total)
 
     def _estimate_seconds_left(self, progress: Progress) -> float:
         """Scale the time spent so far by the trials' estimated costs, or else by their number."""

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row
-from capray.ray_actors.jobs.trial_jobs import Job, Site, estimate_trial_cost
+from capray.ray_actors.jobs.trial_jobs import Job, estimate_trial_cost
 from capray.scenario.scenario import Scenario
 from capray.sweep.running.progress import Progress, ProgressObserver
 from capray.sweep.running.stages import Stage
@@ -26,21 +26,17 @@ class ProgressTracker:
         self.observer = observer
         self.total = 0
         self.messages = 0
-        self.awaiting_actors: set[int] = set()
         self.work = WorkLeft()
 
-    def begin_stage(self, stage: Stage, jobs: list[Job], repeated: list[Job]) -> None:
-        """Add a stage, of which `jobs` will run, and `repeated` will run again on actors."""
+    def begin_stage(self, stage: Stage, jobs: list[Job]) -> None:
+        """Add a stage, of which `jobs` will run."""
         self.total += sum(map(len, stage.places))
         self._show(None)
-        self.awaiting_actors = {job.key for job in repeated}
         self.work.begin_stage(job.scenario for job in jobs)
 
-    def count(self, job: Job, row: Row, site: Site) -> None:
+    def count(self, job: Job, row: Row) -> None:
         """Count a result of `job`, whose `row` is empty if the trial has failed."""
-        if not site.awaits_actors:
-            self.awaiting_actors.discard(job.key)
-            self.work.finish(job.scenario, row)
+        self.work.finish(job.scenario, row)
         self.messages += row.get("messages") or 0
         self._show(row)
 
@@ -52,7 +48,6 @@ class ProgressTracker:
             newest,
             self.stored.failed,
             self.stored.reused,
-            len(self.awaiting_actors),
             self.work.done,
             self.work.total,
         )

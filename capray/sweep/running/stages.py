@@ -13,7 +13,7 @@ from math import ceil
 
 import msgspec
 
-from capray.ray_actors.jobs.trial_jobs import FirstJob, Job
+from capray.ray_actors.jobs.trial_jobs import Job
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import Point, Sweep, build_trial_scenario, points, trial_key
@@ -35,8 +35,7 @@ class Stage:
     def __init__(self, sweep: Sweep, chosen: list[Point], first: int, seeds: int) -> None:
         """List the trials of the grid points `chosen`, with `seeds` seeds starting at seed `first`.
 
-        The trials are ordered by seed, so that an interrupted sweep already covers every point. A
-        trial with the sweep's very first seed gets the type `FirstJob`.
+        The trials are ordered by seed, so that an interrupted sweep already covers every point.
 
         Raises InputError if the scenario of a point is invalid.
         """
@@ -49,7 +48,6 @@ class Stage:
         scenarios = build_point_scenarios(sweep, chosen, first)
         identities = list(map(_identify_scenario, scenarios))
         for shared_seed in range(first, first + seeds):
-            kind = FirstJob if shared_seed == sweep.first_seed else Job
             for point, scenario, identity in zip(chosen, scenarios, identities):
                 if not point.has_seed(shared_seed - sweep.first_seed):
                     continue
@@ -59,7 +57,7 @@ class Stage:
                     identity = _identify_scenario(scenario)
                 number = numbers.setdefault((identity, seed), len(self.jobs))
                 if number == len(self.jobs):
-                    self.jobs.append(kind(number, scenario, seed))
+                    self.jobs.append(Job(number, scenario, seed))
                     self.places.append([])
                 self.places[number].append(point)
 

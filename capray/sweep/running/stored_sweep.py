@@ -183,13 +183,11 @@ class StoredSweep:
         places = [coordinates(self.sweep, point, job.scenario, job.seed) for point in sharing]
         keys = [place["key"] for place in places]
         if isinstance(outcome, TrialFailure):
-            # The trial has a preliminary row if only its second run has failed or disagreed.
-            self.results.remove_rows(self.index, keys)
             self._record_failure(places, outcome)
             if site.kind in ("tasks", "actors") and MISSING_FILE_ERROR.search(outcome):
                 self.has_worker_lacked_file = True
             return {}
-        # The log comes first, so that a kill cannot leave a preliminary row that looks final.
+        # The log comes first, so that a kill cannot leave a row whose engine is unknown.
         self.log.add(keys, site, job.scenario.nodes)
         for place in places:
             if place["key"] not in self.index:

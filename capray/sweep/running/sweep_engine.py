@@ -53,26 +53,17 @@ class SweepEngine(ABC):
     def set_aside_spoiled_trials(self, manifest: Manifest, index: dict[str, int]) -> None:
         """Remove the stored trials that must run again. A simulated trial is never spoiled."""
 
-    def choose_jobs_to_repeat(self, jobs: list[Job]) -> list[Job]:
-        """Return the jobs that the engine will run a second time, as a check."""
-        return []
-
     @abstractmethod
     def forecast(self, jobs: list[Job], weights: Sequence[float] = ()) -> None:
         """Tell the user what `jobs` will cost. In a sample, each stands for its weight in trials."""
 
     @abstractmethod
-    def run(
-        self, stage: Stage, jobs: list[Job], repeated: list[Job]
-    ) -> Iterator[tuple[JobResult, Site]]:
-        """Run some jobs of `stage`, and yield each job's metrics or error with the place it ran.
-
-        A job that is also in `repeated` can be yielded twice, first with `Site.awaits_actors`.
-        """
+    def run(self, stage: Stage, jobs: list[Job]) -> Iterator[tuple[JobResult, Site]]:
+        """Run some jobs of `stage`, and yield each job's metrics or error with the place it ran."""
 
 
 class SimulatedSweepEngine(SweepEngine):
-    """Runs a sweep on the engine `local`, `tasks`, `actors` or `mixed`."""
+    """Runs a sweep on the engine `local`, `tasks` or `actors`."""
 
     has_forecast = False
 
@@ -90,20 +81,13 @@ class SimulatedSweepEngine(SweepEngine):
     def make_rerunner(self) -> TrialRerunner:
         return SweepRerunner(self.sweep, self.engine, self.observer)
 
-    def choose_jobs_to_repeat(self, jobs: list[Job]) -> list[Job]:
-        return self.engine.choose_jobs_to_repeat_on_actors(jobs)
-
     def forecast(self, jobs: list[Job], weights: Sequence[float] = ()) -> None:
         if not self.has_forecast:
             warn_about_large_trials([job.scenario for job in jobs], weights)
             self.has_forecast = True
 
-    def run(
-        self, stage: Stage, jobs: list[Job], repeated: list[Job]
-    ) -> Iterator[tuple[JobResult, Site]]:
-        if repeated:
-            self.observer.show_note(self.engine.mixed.describe_repeated_jobs())
-        results = self.engine.run_and_report_where_jobs_ran(jobs, self.process_record, repeated)
+    def run(self, stage: Stage, jobs: list[Job]) -> Iterator[tuple[JobResult, Site]]:
+        results = self.engine.run_and_report_where_jobs_ran(jobs, self.process_record)
         return self.driver_check.confirm(stage.places, jobs, results, self.engine)
 
 

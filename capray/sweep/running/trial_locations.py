@@ -7,11 +7,7 @@ complete, its manifest gets the totals, none of which is part of the digest:
 
     "ran_on": {"actors": 78, "tasks": 156, "local": 0}    each row of the table counts once
     "machines": 1          the most machines that one invocation of the sweep used
-    "cross_checked": 78    rows whose trial ran both on node actors and elsewhere, and agreed
-    "predicted": 78        rows whose run on actors used predicted arrivals throughout
     "nodes_per_actor": {"5": 1, "25": 0}    by cluster size; 0 if no trial of a size used actors
-
-A trial that ran on node actors counts under `actors`, even if it also ran elsewhere.
 """
 
 from __future__ import annotations
@@ -26,7 +22,6 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from capray.common.atomic_write import replace_generated_file
-from capray.ray_actors.engines.mixed_engine import MOST_NODE_ACTORS
 from capray.ray_actors.jobs.trial_jobs import SITE_KINDS, Site
 
 if TYPE_CHECKING:
@@ -36,12 +31,6 @@ if TYPE_CHECKING:
 RAN_ON_FILE = "ran_on.jsonl"
 PHRASES = {"actors": "on Ray node actors", "tasks": "in Ray tasks", "local": "locally without Ray"}
 PHRASES["real"] = "on real servers"
-DEFAULT_ENGINE = (
-    "By default, each trial runs in a single process. As a check, a sample of the trials is "
-    "repeated with one Ray actor for each node, and both results must be identical. The sample "
-    "covers every combination of database configuration, partition duration and cluster size up "
-    f"to {MOST_NODE_ACTORS} nodes. The option --engine actors runs every trial on actors alone."
-)
 
 
 class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -53,11 +42,8 @@ class _LogLine(msgspec.Struct, frozen=True, omit_defaults=True):
     key: str
     ran_on: str
     machines: int = 1  # The number of machines that the invocation had used up to this trial.
-    awaits_actors: bool = False
-    cross_checked: bool = False
     nodes: int = 0  # The size of the cluster, or 0 if an earlier release ran the trial.
     nodes_per_actor: int = 0
-    predicted: bool = False
     from_totals: bool = False  # Only the totals of such lines are known, and not their keys.
 
 
@@ -93,15 +79,8 @@ class RanOnLog:
         if self.entries or len(kinds) != len(keys):
             return
         entries = [
-            _LogLine(
-                key,
-                kind,
-                machines=manifest.get("machines", 1),
-                cross_checked=number < manifest.get("cross_checked", 0),
-                predicted=number < manifest.get("predicted", 0),
-                from_totals=True,
-            )
-            for number, (key, kind) in enumerate(zip(keys, kinds))
+            _LogLine(key, kind, machines=manifest.get("machines", 1), from_totals=True)
+            for key, kind in zip(keys, kinds)
         ]
         self._append(entries)
 
@@ -120,20 +99,10 @@ class RanOnLog:
             _LogLine,
             ran_on=site.kind,
             machines=count,
-            awaits_actors=site.awaits_actors,
-            cross_checked=site.cross_checked,
             nodes=nodes,
             nodes_per_actor=site.nodes_per_actor,
-            predicted=site.predicted,
         )
         self._append([entry(key) for key in keys])
-
-    def awaits_cross_check_on_actors(self, key: str) -> bool:
-        """Return whether the trial `key` has a result that a rerun on Ray actors must confirm.
-
-        The default engine runs some trials both without and with actors, and compares the results.
-        """
-        return key in self.entries and self.entries[key].awaits_actors
 
     def count_trials_by_where_they_ran(self, keys: Collection[str]) -> dict[str, Any]:
         """Count how many of the trials `keys` ran on Ray actors, in Ray tasks or elsewhere.
@@ -145,8 +114,6 @@ class RanOnLog:
         return {
             "ran_on": {kind: counts[kind] for kind in (*SITE_KINDS, *counts)},
             "machines": max((entry.machines for entry in entries), default=1),
-            "cross_checked": sum(entry.cross_checked for entry in entries),
-            "predicted": sum(entry.predicted for entry in entries),
             "nodes_per_actor": _max_nodes_per_actor_by_cluster_size(entries),
         }
 
@@ -176,8 +143,7 @@ def _max_nodes_per_actor_by_cluster_size(entries: list[_LogLine]) -> dict[str, i
 def describe_where_trials_ran(manifest: Manifest) -> str:
     """Say how many of a sweep's trials ran on Ray actors, in Ray tasks or elsewhere.
 
-    The text also says how many trials ran both with and without actors as a cross-check, and which
-    cluster sizes ran on actors.
+    The text also says which cluster sizes ran on actors.
 
     The text is empty if the manifest does not have the counts, because the sweep is not complete
     or an earlier release wrote the manifest.
@@ -197,42 +163,12 @@ def describe_where_trials_ran(manifest: Manifest) -> str:
     sentence = (
         f"{_join_with_and(parts)}, on {_count_with_noun(manifest.get('machines', 1), 'machine')}"
     )
-    if checked := manifest.get("cross_checked"):
-        sentence += (
-            f"; {_count_with_noun(checked, 'trial')} ran both with and without actors and agreed"
-        )
-    if predicted := manifest.get("predicted"):
-        sentence += (
-            f". In {_count_with_noun(predicted, 'trial')}, the actors saved time by reading the "
-            "messages that the first run had recorded, and checked that they sent the same ones"
-        )
     return f"{sentence}.{_describe_actor_use_by_cluster_size(manifest.get('nodes_per_actor'))}"
 
 
 def summarize_where_trials_ran(manifest: Manifest) -> str:
-    """Say in one short sentence where the trials ran. The report has the details.
-
-    >>> ran_on = {"actors": 6, "tasks": 24}
-    >>> summarize_where_trials_ran({"ran_on": ran_on, "machines": 3, "cross_checked": 6})
-    '30 trials ran on 3 machines, 6 of them also on Ray node actors.'
-    """
-    ran_on = manifest.get("ran_on") or {}
-    checked = manifest.get("cross_checked")
-    if not checked or checked != ran_on.get("actors"):
-        return describe_where_trials_ran({**manifest, "predicted": 0, "nodes_per_actor": {}})
-    trials = _count_with_noun(sum(ran_on.values()), "trial")
-    machines = _count_with_noun(manifest.get("machines", 1), "machine")
-    return f"{trials} ran on {machines}, {checked} of them also on Ray node actors."
-
-
-def describe_default_engine(manifest: Manifest) -> str:
-    """Return a note that explains how the default engine cross-checks trials on Ray actors.
-
-    The note is "" if the sweep in `manifest` used another engine or cross-checked no trial.
-    """
-    if manifest.get("engine") != "mixed" or not manifest.get("cross_checked"):
-        return ""
-    return DEFAULT_ENGINE
+    """Say in one short sentence where the trials ran. The report has the details."""
+    return describe_where_trials_ran({**manifest, "nodes_per_actor": {}})
 
 
 def _describe_actor_use_by_cluster_size(nodes_per_actor: object) -> str:

@@ -19,7 +19,7 @@ def fake_engines(monkeypatch: pytest.MonkeyPatch, **outcome_of_first_job: Any) -
         sizes.update(scenario.nodes for _, scenario, _ in jobs)
         rows = {key: {"record": "aa"} for key, _, _ in jobs}
         rows[jobs[0][0]] = outcome_of_first_job.get(engine, {"record": "aa"})
-        return TimedRun(rows, {"tasks": 2.0, "mixed": 3.0, "actors": 5.0}[engine], 1.0)
+        return TimedRun(rows, {"tasks": 2.0, "actors": 5.0}[engine], 1.0)
 
     monkeypatch.setattr("capray.ray_actors.cluster.ray_cluster.start_ray", lambda _: None)
     monkeypatch.setattr(sweep_cpu_time, "_time_engine", time_engine)
@@ -30,7 +30,6 @@ def test_the_ratio_covers_the_default_grid_up_to_9_nodes(monkeypatch: pytest.Mon
     sizes = fake_engines(monkeypatch)
     found = {one["name"].removeprefix("actors_vs_tasks_"): one for one in actor_figures()}
     assert sizes == {3, 5, 9} and found["all_seeds_time"]["ratio"] == 2.5
-    assert found["mixed_vs_tasks_first_seed_time"]["ratio"] == 1.5
     assert found["first_seed_same_digest"]["value"] < found["all_seeds_same_digest"]["value"]
 
 

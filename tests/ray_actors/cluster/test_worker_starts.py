@@ -140,7 +140,7 @@ def test_too_few_open_files_are_refused_before_ray_starts(monkeypatch):
         # Every worker fails in Python, whether it is forked or not.
         ("actors", "sys.modules['ray._raylet'] = None", "import of ray._raylet halted"),
         # Only the workers with a runtime environment fail, in the shell that starts them.
-        ("mixed", "os.environ['BASH_ENV'] = 'start.sh'", "start.sh: line 1: "),
+        ("tasks", "os.environ['BASH_ENV'] = 'start.sh'", "start.sh: line 1: "),
     ],
 )
 def test_a_sweep_gives_the_reason_within_a_minute(tmp_path, engine, damage, reason):

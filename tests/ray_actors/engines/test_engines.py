@@ -16,6 +16,7 @@ import msgspec
 import pytest
 from support.engine_scenarios import S, overlapping_faults
 
+from capray.errors import InputError
 from capray.policies import POLICIES, load
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.replica.random_streams import Stream
@@ -359,8 +360,7 @@ def test_digests_do_not_depend_on_pythonhashseed() -> None:
         ),
         ({"engine": "tasks", "address": "auto"}, []),
         ({"engine": "local", "ray_calls": True, "dashboard": True}, ["--ray-calls", "--dashboard"]),
-        ({"engine": "actors", "ray_calls": True, "on_actors": "sample"}, ["--on-actors sample"]),
-        ({"engine": "mixed", "fleets": 3, "nodes_per_actor": 2}, []),
+        ({"engine": "actors", "ray_calls": True, "fleets": 3, "nodes_per_actor": 2}, []),
     ],
 )
 def test_option_that_the_engine_ignores_gives_a_warning(given, idle) -> None:
@@ -375,3 +375,8 @@ def test_option_that_the_engine_ignores_gives_a_warning(given, idle) -> None:
 def test_in_flight_gets_a_note_on_an_engine_without_actors(engine):
     with pytest.warns(UserWarning, match="--in-flight 7 has no effect"):
         EngineConfig(engine=engine, in_flight=7).validate()
+
+
+def test_the_removed_engine_mixed_is_refused_with_its_replacements():
+    with pytest.raises(InputError, match="'mixed' is not accepted.*removed. Use tasks, or actors"):
+        EngineConfig(engine="mixed").validate()

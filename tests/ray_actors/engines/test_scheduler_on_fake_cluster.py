@@ -16,16 +16,15 @@ from support.fake_cluster import GB, SILENCE_VERDICT_S, FakeCluster, Health, Sta
 
 from capray import Grid, InputError, Results, Sweep, Variant, run_sweep
 from capray.errors import TrialsFailed
-from capray.ray_actors.engines import mixed_sample
 from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.ray_actors.engines.mixed_cross_check import CrossCheckRun
+from capray.ray_actors.fleet.fleet_run import FleetRun
 from capray.ray_actors.jobs import tasks
 from capray.sweep.grid import points, trial_key
 from capray.sweep.running.progress import ProgressObserver
 from capray.sweep.running.stages import Stage
 
 SEEDS = range(1000 if os.environ.get("CAPRAY_FULL") else 40)
-ENGINES = ("tasks", "actors", "mixed")
+ENGINES = ("tasks", "actors")
 
 
 def make_sweep(seeds=3, nodes=(2, 3), seed_offset=100):
@@ -137,10 +136,7 @@ def test_a_random_sweep_on_a_random_cluster(seed, local_digest, tmp_path, monkey
         options["placement"] = draw.choice(["pack", "spread"])
         options["fleets"] = draw.choice([0, 0, 1, 3])
         options["in_flight"] = draw.choice([1, 4, 512])
-    if engine == "mixed":
-        options["on_actors"] = draw.choice(["first-seed", "first-seed", "sample"])
     where = EngineConfig(engine=engine, **options)
-    monkeypatch.setattr(mixed_sample, "_sampler", random.Random(seed))
     cluster = FakeCluster(monkeypatch, seed)
     draw_events(cluster, draw)
 
@@ -153,17 +149,6 @@ def test_a_random_sweep_on_a_random_cluster(seed, local_digest, tmp_path, monkey
     assert digest == expected
     lines = Results(tmp_path).trials_path.read_text().splitlines()
     assert len(lines) == len(planned_keys(sweep))
-    if options.get("on_actors") == "first-seed":
-        assert Results(tmp_path).manifest()["cross_checked"] == len(points(sweep))
-
-
-def test_a_seed_offset_changes_neither_the_checked_trials_nor_their_predictions(cluster, tmp_path):
-    cluster.add_machine(4)
-    run_sweep(make_sweep(), tmp_path / "first", "mixed")
-    manifest = Results(tmp_path / "first").manifest()
-    assert (manifest["cross_checked"], manifest["predicted"]) == (4, 4)
-    run_sweep(make_sweep(), tmp_path / "sample", EngineConfig(on_actors="sample"))
-    assert Results(tmp_path / "sample").manifest()["cross_checked"] >= 2  # One for each policy.
 
 
 @pytest.mark.parametrize("engine", ENGINES)
@@ -188,20 +173,21 @@ def test_a_trial_that_kills_what_runs_it_fails_after_a_limited_number_of_deaths(
     assert cluster.leftovers() == []
 
 
-@pytest.mark.parametrize("engine", ["tasks", "mixed"])
+@pytest.mark.parametrize("engine", ENGINES)
 @pytest.mark.parametrize(
     ("copies", "complaint"), [(0, "1 of .* neither a result nor a failure"), (2, "ended twice")]
 )
 def test_a_sweep_is_not_complete_if_the_engine_loses_or_repeats_a_trial(
     cluster, tmp_path, monkeypatch, engine, copies, complaint
 ):
-    collect = tasks.TaskRun.collect_finished_trials
+    kind = tasks.TaskRun if engine == "tasks" else FleetRun
+    collect = kind.collect_finished_trials
 
     def collect_wrongly(run, call):
         for result in collect(run, call):
             yield from [result] * (copies if result.key == 7 else 1)
 
-    monkeypatch.setattr(tasks.TaskRun, "collect_finished_trials", collect_wrongly)
+    monkeypatch.setattr(kind, "collect_finished_trials", collect_wrongly)
     cluster.add_machine(2)
     with pytest.raises(TrialsFailed, match=complaint):
         run_sweep(make_sweep(), tmp_path, engine)
@@ -216,13 +202,6 @@ def test_a_sweep_is_not_complete_if_the_engine_loses_or_repeats_a_trial(
 
 def jobs_of(sweep):
     return Stage(sweep, points(sweep), 0, sweep.seeds).jobs
-
-
-def test_a_sweep_fails_if_the_actors_lose_the_repetition_of_a_trial(cluster, tmp_path, monkeypatch):
-    monkeypatch.setattr(CrossCheckRun, "submit_waiting_jobs", lambda _: [])
-    cluster.add_machine(2)
-    with pytest.raises(TrialsFailed, match="4 of 16 trials ended with neither"):
-        run_sweep(make_sweep(), tmp_path, "mixed")
 
 
 @pytest.mark.parametrize("engine", ENGINES)
@@ -281,7 +260,7 @@ def test_tasks_do_not_queue_behind_a_request_to_a_dead_machine(cluster, tmp_path
 def test_a_death_does_not_restart_the_tasks_on_other_machines(cluster, monkeypatch):
     started = Counter()
 
-    def take_long(scenario, seed, process_record, recorder):
+    def take_long(scenario, seed, process_record):
         started[seed] += 1
         cluster.now += 100
 
@@ -328,14 +307,10 @@ def test_a_failed_runtime_environment_stops_the_sweep_with_its_reason(cluster, t
     assert cluster.leftovers() == []
 
 
-def test_the_progress_line_counts_the_node_actors_and_explains_the_repeated_trials(
-    cluster, tmp_path
-):
+def test_the_progress_line_counts_the_node_actors_that_have_started(cluster, tmp_path):
     cluster.add_machine(2)
     progress = StatusLog()
-    progress.show_note = progress.append
-    run_sweep(make_sweep(seeds=1, nodes=(5,)), tmp_path, progress=progress)
-    assert progress[0].startswith("As a check, the first trial of each configuration")
+    run_sweep(make_sweep(seeds=1, nodes=(5,)), tmp_path, "actors", progress=progress)
     counts = [status for status in progress if status.startswith("starting node actors: ")]
     assert counts == sorted(counts)
     assert len(set(counts)) >= 3

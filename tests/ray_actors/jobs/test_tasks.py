@@ -40,12 +40,12 @@ class FakeRay:
         return ClusterState({"one machine": Machine(self.cpus, 0)}, self.cpus, {})
 
     def remote(
-        self, function: Any, jobs: list[tuple[Scenario, int, bool]], then: Any, _: Any
+        self, function: Any, jobs: list[tuple[Scenario, int]], then: Any, _: Any
     ) -> Callable[[], Any]:
-        self.given.append([seed for _, seed, _ in jobs])
+        self.given.append([seed for _, seed in jobs])
         return lambda: function(jobs, then, lambda: None)
 
-    def attempt(self, scenario: Scenario, seed: int, then: Any, recorder: Any) -> str:
+    def attempt(self, scenario: Scenario, seed: int, then: Any) -> str:
         if seed == 13:
             raise ray.exceptions.WorkerCrashedError
         self.now += seed / 1000
@@ -82,12 +82,9 @@ def test_trial_that_kills_its_worker_is_retried_alone_and_fails_alone(
     assert [seeds for seeds in fake.given if 13 in seeds][1:] == [[13], [13]]
 
 
-def test_the_pending_tasks_follow_the_cluster_and_spare_cpus_for_a_fleet(monkeypatch):
+def test_the_pending_tasks_follow_the_cluster(monkeypatch):
     fake = FakeRay(monkeypatch)
     queue = tasks.TaskRun([Job(number, SCENARIO, 1) for number in range(200)])
-    queue.spared_cpus = 1
-    assert len(queue.submit_waiting_jobs()) == 1
-    queue.spared_cpus = 0
     assert len(queue.submit_waiting_jobs()) == 12
     fake.cpus = 16
     assert len(queue.submit_waiting_jobs()) == 96
@@ -96,7 +93,7 @@ def test_the_pending_tasks_follow_the_cluster_and_spare_cpus_for_a_fleet(monkeyp
 def test_a_later_seed_starts_with_the_trials_that_took_longest(monkeypatch):
     fake, started = FakeRay(monkeypatch), []
 
-    def attempt(scenario, seed, then, recorder):
+    def attempt(scenario, seed, then):
         started.append((seed, scenario.nodes))
         fake.now += {3: 2, 5: 9, 7: 1}[scenario.nodes]
 

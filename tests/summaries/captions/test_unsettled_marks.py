@@ -103,10 +103,10 @@ def test_curves_without_lost_writes_warn_if_a_first_loss_was_still_possible() ->
     assert "slow could still have lost further writes" in curves.caption
 
 
-def test_the_report_explains_predicted_messages_only_in_its_details() -> None:
-    manifest = {"ran_on": {"actors": 2}, "cross_checked": 2, "predicted": 2}
+def test_the_report_says_where_the_trials_ran_only_in_its_details() -> None:
+    manifest = {"ran_on": {"actors": 2}}
     visible, _, details = run_section([LOSSY, SAFE], manifest).partition("<details>")
-    assert "the actors saved time" in details
+    assert "2 trials ran on Ray node actors" in details
     assert "actors" not in visible
 
 

@@ -38,7 +38,7 @@ from capray.errors import (
     refused_because,
     warn_input,
 )
-from capray.ray_actors.engines.engine import ENGINES
+from capray.ray_actors.engines.engine import ENGINES, require_engine
 
 SCALES = ("ci", "default", "full")
 NOT_FOR_SCRIPTS = ("spec", "config", "measure", "open", "database", "server_path")
@@ -175,9 +175,9 @@ class ScriptParser(ArgumentParser):
         for name in options.given(self.ignored):
             warn_input(f"{flag_of(name)} has no effect, because {self.ignored[name]}")
         options = options.without(self.ignored)
-        for name, choices in self.choices.items():
-            if getattr(options, name) not in choices:
-                raise invalid_value(name, getattr(options, name), f"one of {', '.join(choices)}")
+        if options.scale not in (scales := self.choices["scale"]):
+            raise invalid_value("scale", options.scale, f"one of {', '.join(scales)}")
+        require_engine(options.engine, self.choices["engine"])
         return options
 
     def _refuse_unknown(self, words: Sequence[str], sweep_flags: Collection[str]) -> NoReturn:
@@ -203,7 +203,9 @@ class ScriptParser(ArgumentParser):
                 rows[flag_of(option.name)] = describe_option(option)
         description = (self.description or "").strip()
         if typed := TYPED_COMMAND.get():
-            description = description.replace(f"python experiments/{Path(sys.argv[0]).name}", typed)
+            for folder in ("experiments", "experiments/validation"):
+                written = f"python {folder}/{Path(sys.argv[0]).name}"
+                description = description.replace(written, typed)
         arguments = "".join(
             f" {it.dest.upper()}" for it in self.own_actions if not it.option_strings
         )

@@ -130,7 +130,7 @@ def _study_of(build_sweep: Callable[..., Sweep]) -> Study:
         return build_sweep(options.scale == "ci", **axes)
 
     scales = {scale: Study._field_defaults["seeds"][scale] for scale in ("ci", "default")}
-    return _FunctionStudy("", sweep, seeds=scales, engine="actors")
+    return _FunctionStudy("", sweep, seeds=scales)
 
 
 def build_study_request(
@@ -142,8 +142,6 @@ def build_study_request(
     process's arguments. Raises InputError for invalid input.
     """
     options, script, command = _build_parser(study, name, description).parse_command_line(words)
-    if options.engine == "mixed" and options.on_actors is None:
-        options = options._replace(on_actors=study.on_actors)
     sweep, given, axes = _build_study_sweep(study, name, options, script)
     stock = options.without(BEYOND_STOCK)
 

@@ -14,7 +14,6 @@ script itself.
 Ending either a launcher or its connected worker ends the other. The launchers and the fork server
 end with the raylet. Running workers do not need the fork server.
 
-Forked workers share one hash seed, and NumPy's linear algebra uses one thread in them. The two runs
-that the engine `mixed` compares still have different hash seeds. The workers of real servers are not
-forked.
+Forked workers share one hash seed, and NumPy's linear algebra uses one thread in them. The workers of
+real servers are not forked.
 """
