@@ -129,9 +129,11 @@ def process_record_catching_failure(
 
     If `process_record` is None, the record itself is returned.
     """
+    if process_record is None:
+        return record
     try:
         with garbage_collection_paused_for(scenario):
-            return record if process_record is None else process_record(scenario, record)
+            return process_record(scenario.for_seed(record.seed), record)
     except Exception as error:  # noqa: BLE001 (One failed measurement must not stop the rest.)
         return trial_failure(error_text(error))
 
