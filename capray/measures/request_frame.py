@@ -14,6 +14,7 @@ import numpy as np
 import polars
 
 from capray.measures.applications import logs
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.consistency import lost_writes
 from capray.measures.consistency.final_state import FinalState
 from capray.measures.consistency.list_anomalous_operations import find_stale_reads
@@ -53,6 +54,7 @@ def build_frame(record: Record) -> polars.DataFrame:
         "error": polars.Series([op.error for op in history], dtype=polars.String),
         "start_us": ops.due,
         "latency_us": _null_unless(ops.ok, ops.complete - ops.due),
+        "elapsed_us": _null_unless(ops.complete != NEVER_US, ops.complete - ops.due),
         "available": _spread(seen, _availability(seen)),
         "stale": _spread(seen, stale),
         "staleness_us": _spread(seen, staleness_us),

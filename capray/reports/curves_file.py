@@ -51,6 +51,7 @@ from capray.summaries.curves.axes import CONFIGURATION, dimension_name, line_lab
 from capray.summaries.curves.correction_notes import note_corrections
 from capray.summaries.curves.headings import title_for
 from capray.summaries.curves.metric_paths import MetricPaths, build_metric_paths
+from capray.summaries.curves.named_metrics import require_metric
 from capray.summaries.curves.panels import (
     AVAILABILITY,
     Curves,
@@ -58,7 +59,6 @@ from capray.summaries.curves.panels import (
     add_real_trials,
     build_curves,
     curves_as_csv,
-    require_metric,
     with_all_clients,
 )
 from capray.summaries.curves.several_results import (
@@ -487,7 +487,7 @@ def load_curves(
         _require_labels(labels, rows)
     if where:
         rows = select_trials(
-            [row for row in rows if not labels or line_label(row) in labels], where
+            [row for row in rows if not labels or line_label(row) in labels], where, manifest
         )
     selected = [row for row in rows if not labels or line_label(row) in labels]
     shown = [(it.rows, it.manifest) for it in several] or [(selected, manifest)]

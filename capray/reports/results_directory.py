@@ -284,8 +284,8 @@ def _find_script_plot(results: Results, exported: Collection[str]) -> StoredPlot
     is_exported = exported and (manifest["spec"].get("study") or manifest["kind"] == "pbs")
     if not plot and not is_exported and (results.path / PLOT_PAGE).exists():
         warn_input(
-            f"{omits}, because no arguments of `plot_curves` are stored for it. A script can store "
-            f"any Plotly figure with `store_custom_figures(directory, {PLOT}=figure)`."
+            f"{omits}, because it is not stored for the current trials. Save it again with "
+            "`plot_curves` or `Results.save_plot`."
         )
     return plot
 
@@ -357,7 +357,7 @@ def _figures(
     manifest = results.manifest()
     custom = {
         name.removesuffix(".figure.json"): go.Figure(json.loads(text))
-        for name, text in load_custom_figures(results.path)
+        for name, text in load_custom_figures(results.path, manifest)
     }
     if manifest["spec"].get("study"):
         study = read_study_results(results.path)
@@ -467,7 +467,7 @@ def write_report(
         ended()
         return results.manifest()
 
-    custom_figures = load_custom_figures(directory)
+    custom_figures = load_custom_figures(directory, manifest)
     contents = rows, manifest, trials, page, custom_figures
     sweep_page.write_report(*contents, (), at_last, fault_details, x, by, notes, curves)
     return page

@@ -1,26 +1,37 @@
-"""Store a script's own Plotly figures in a results directory, from which the report reads them."""
+"""Store a script's own Plotly figures in a results directory, from which the report reads them.
 
+A figure of `Results.save_plot` has its caption and the digest of its trials in `layout.meta`.
+"""
+
+import json
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from capray.common.atomic_write import make_generated_folder, replace_generated_file
+from capray.sweep.storage.manifest import Manifest
 
 
-def store_custom_figures(directory: Path, **drawn: Any) -> None:
-    """Store a script's Plotly figures by name in a results directory, so that `write_report`
-    includes them in the report before the standard figures.
-    """
-    make_generated_folder(directory, "figures")
-    for name, figure in drawn.items():
-        file = directory / "figures" / f"{name}.figure.json"
-        replace_generated_file(file, figure.to_json())
+def store_custom_figures(directory: Path, /, **figures: Any) -> None:
+    """Store Plotly figures by name, so that the report shows them before the standard figures."""
+    folder = make_generated_folder(directory, "figures")
+    for name, figure in figures.items():
+        replace_generated_file(folder / f"{name}.figure.json", figure.to_json())
 
 
-def load_custom_figures(directory: Path) -> list[tuple[str, str]]:
-    """Return the file name and Plotly JSON of each figure that `store_custom_figures` stored."""
-    return [
-        (path.name, path.read_text(encoding="utf-8"))
-        for path in sorted((directory / "figures").glob("*.figure.json"))
+def load_custom_figures(directory: Path, manifest: Manifest) -> list[tuple[str, str]]:
+    """Return the file name and Plotly JSON of each stored figure that shows the current trials."""
+    figures = []
+    for path in sorted((directory / "figures").glob("*.figure.json")):
         # A link in another person's results could copy one of the reader's files into the report.
-        if path.resolve().name.endswith(".figure.json")
-    ]
+        if path.resolve().name.endswith(".figure.json"):
+            text = path.read_text(encoding="utf-8")
+            if read_note(json.loads(text), "digest") in ("", manifest.get("digest")):
+                figures.append((path.name, text))
+    return figures
+
+
+def read_note(figure: Mapping[str, Any], name: str) -> str:
+    """Return the `caption` or the `digest` that a stored figure has, or ""."""
+    notes = figure["layout"].get("meta")
+    return str(notes.get(name, "")) if isinstance(notes, Mapping) else ""

@@ -12,6 +12,7 @@ from typing import Any
 
 from capray.plotting.drawing.canvas import wrap_evenly
 from capray.plotting.drawing.style import legend_room
+from capray.reports.pages.custom_figures import read_note
 from capray.reports.pages.html import (
     HtmlPage,
     Section,
@@ -40,7 +41,8 @@ def figure_as_html(name: str, figure: Any, narrow: Any = None) -> tuple[str, Sec
     made, title, subtitle = split_off_title(figure)
     other = adapt_for_phone(made) if narrow is None else split_off_title(narrow, PHONE)[0]
     drawn = embed_plot(name, made, other, made["layout"].get("width", 0))
-    return title, join_sections(drawn, f"<p class=caption>{html.escape(subtitle)}</p>")
+    caption = f"{subtitle} {read_note(made, 'caption')}".strip()
+    return title, join_sections(drawn, f"<p class=caption>{html.escape(caption)}</p>")
 
 
 def adapt_for_phone(made: Mapping[str, Any], name_length: int = 40) -> dict[str, Any] | None:
@@ -102,8 +104,10 @@ def split_off_title(figure: Any, wide: int = 1000) -> tuple[dict[str, Any], str,
     """
     made = figure_to_dict(figure)
     layout, high = dict(made["layout"]), height_of(made)
-    text = str(layout.pop("title", {}).get("text") or "")
+    heading = layout.pop("title", {})
+    text = str(heading.get("text") or "")
     title, _, subtitle = ("", "", text) if text.startswith("<span") else text.partition("<br>")
+    subtitle = subtitle or str(heading.get("subtitle", {}).get("text") or "")
     names = [
         str(trace["name"])
         for trace in made["data"]

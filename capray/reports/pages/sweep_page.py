@@ -241,9 +241,13 @@ def _lead(
     """
     drawn = [figure_as_html(f"own-{i}", text) for i, (_, text) in enumerate(own)]
     heading = drawn[0][0] if drawn else ""
-    parts: list[Section | str] = [figure for _, figure in drawn]
     # The nine-database sweep's answer is the usual headline, and its plot is the usual curves.
-    if answer and overview.verdict not in answer.text:
+    answer = answer if answer and overview.verdict not in answer.text else None
+    parts: list[Section | str] = [
+        join_sections(title and f"<h2>{html.escape(title)}</h2>", figure) if i or answer else figure
+        for i, (title, figure) in enumerate(drawn)
+    ]
+    if answer:
         heading = answer.heading
         parts.insert(0, answer.section)
     elif parts and (failure := overview.partitions[overview.shown].never_worked).finding:

@@ -8,7 +8,7 @@ from capray.summaries.captions.sweep_faults import describe_sweep_faults
 from capray.summaries.captions.voters import VOTERS, count_voters
 from capray.summaries.captions.workload import describe_sweep_workloads
 from capray.summaries.points.curve_dimensions import describe_swept_values
-from capray.summaries.points.metric_titles import OWN_TITLES
+from capray.summaries.points.metric_titles import OWN_TITLES, stored_descriptions
 from capray.summaries.points.plot_series import BROKE, LINE_NAME, TOTAL_WORKLOAD, WORKLOAD, ZONES
 from capray.sweep.grid import (
     build_scenario_dict,
@@ -31,6 +31,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
     total_workloads = describe_sweep_workloads(manifest, in_total=True)
     zones = _count_zones(manifest)
     voters = count_voters(manifest)
+    descriptions = stored_descriptions(manifest)
     for nodes in {row.get("nodes") or 0 for row in rows}:
         # Only configurations that ran at this size can be confused with each other.
         present = {str(row.get("label")) for row in rows if (row.get("nodes") or 0) == nodes}
@@ -58,7 +59,7 @@ def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
             TOTAL_WORKLOAD: total_workloads.get(place),
             ZONES: zones.get(place),
             VOTERS: voters.get(place),
-            OWN_TITLES: manifest.get("metric_titles"),
+            OWN_TITLES: descriptions,
         }
         more = {column: text for column, text in words.items() if text}
         return row | more if more else row

@@ -10,7 +10,7 @@ from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of, unknown_metric
-from capray.measures.readings import IN_SENTENCE, NO_VALUE, Kind, read, word
+from capray.measures.readings import IN_SENTENCE, NO_VALUE, Kind, Reading, read, word
 from capray.summaries.captions.unsettled_trials import can_grow
 from capray.summaries.points.applicability import stale_reads_apply
 from capray.summaries.points.plot_series import read_point
@@ -58,17 +58,22 @@ def format_mean(trials: polars.DataFrame, metric: str) -> str:
     return format_mean_of_rows(trials.to_dicts(), column)
 
 
-def format_mean_of_rows(rows: Sequence[Row], column: str) -> str:
-    """Format the mean of a result column, as `format_mean` describes."""
-    mean = read_point(rows, column)
-    finished = read_point((row for row in rows if not read(row, column).never_ended), column)
-    if mean.never_ended and finished.position is not None:
-        kind = Kind.AT_LEAST if can_grow(rows, column) else finished.kind
-        mean = finished._replace(kind=kind, trials=len(rows))
+def format_mean_of_rows(rows: Sequence[Row], column: str, mean: Reading | None = None) -> str:
+    """Format the mean of a result column, as `format_mean` describes.
+
+    `mean` is the result of `read_point`, if the caller has computed it.
+    """
+    mean = mean or read_point(rows, column)
+    if mean.never_ended:
+        finished = read_point((row for row in rows if not read(row, column).never_ended), column)
+        if finished.position is not None:
+            kind = Kind.AT_LEAST if can_grow(rows, column) else finished.kind
+            mean = finished._replace(kind=kind, trials=len(rows))
     is_about_staleness = anomaly_kind_of(column) is Anomaly.STALE_READS
     if is_about_staleness and not (mean.position or stale_reads_apply(rows)):
         return NO_VALUE
-    formats = {"us": format_mean_time, "share": percent, "count": format_mean_count}
+    format_number = format_mean_count if definition_of(column) else format_custom_number
+    formats = {"us": format_mean_time, "share": percent, "count": format_number}
     return word(mean, formats.get(unit_of(column), percent), IN_SCRIPT)
 
 
@@ -84,3 +89,8 @@ def format_mean_count(mean: float) -> str:
     ('1,146', '<1', '0')
     """
     return "<1" if 0 < mean < 1 else f"{mean:,.0f}"
+
+
+def format_custom_number(number: float) -> str:
+    """Round the mean of a custom metric, which need not be a count, to at least three digits."""
+    return f"{number:,.0f}" if abs(number) >= 100 else f"{number:.3g}"

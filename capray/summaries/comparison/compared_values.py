@@ -18,7 +18,7 @@ from capray.measures.readings import (
 )
 from capray.summaries.comparison.change_size import is_decided
 from capray.summaries.points.applicability import read_loss
-from capray.summaries.points.metric_titles import declared_title, title_of
+from capray.summaries.points.metric_titles import declared_description, title_of
 from capray.summaries.sweep_summary.point_table import count_linearizable
 from capray.sweep.comparison.point_differences import (
     SIDES,
@@ -81,7 +81,7 @@ def name_metric(column: str, rows: Sequence[Row] = ()) -> str:
     timed = timed_metric_of(column)
     if timed != column and times_an_event(timed):
         return f"Trials that {describe_never_ended(timed)}"
-    is_standard = column in METRIC_NAMES and not declared_title(column, rows)
+    is_standard = column in METRIC_NAMES and not declared_description(column, rows).title
     return METRIC_NAMES[column] if is_standard else title_of(column, rows)
 
 

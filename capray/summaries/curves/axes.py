@@ -10,10 +10,11 @@ the cluster size. Such a sweep gets one axis for each dimension instead.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import NamedTuple
+from typing import NamedTuple, cast
 
 from capray.common.plain_data import Row
 from capray.errors import InputError, duration_us, invalid_value, unknown_name
+from capray.summaries.points.about import about_of, format_about_value
 from capray.summaries.points.curve_dimensions import (
     DURATION,
     NODES,
@@ -24,10 +25,12 @@ from capray.summaries.points.curve_dimensions import (
     result_name,
 )
 from capray.summaries.points.plot_series import LINE_NAME, merge_names_across_sizes
+from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 
 __all__ = ["DURATION", "NODES", "Tick"]
 CONFIGURATION = "configuration"  # The value of `by` that gives each configuration a line.
+LABEL = "label"  # The key of `where` that selects configurations.
 
 
 class CurveAxis(NamedTuple):
@@ -218,25 +221,53 @@ def _varies_within_a_result(dimension: Dimension, rows: Sequence[Row]) -> bool:
     return len(values) > len({tag for tag, _ in values})
 
 
-def select_trials(rows: Sequence[Row], where: Mapping[str, object]) -> list[Row]:
+def select_trials(
+    rows: Sequence[Row], where: Mapping[str, object], manifest: Manifest = NO_MANIFEST
+) -> list[Row]:
     """Return the trials that match the filter `where`, such as `{"duration": ["10s", "20s"]}`.
 
-    `where` maps axes of the sweep to a value or a list of accepted values. Raises InputError for an
-    unknown axis or value, and if no trial matches.
+    `where` maps axes of the sweep, `label` or keys of `about` to a value or a list of accepted
+    values. Raises InputError for an unknown axis or value, and if no trial matches.
     """
     if not isinstance(where, Mapping):
         raise invalid_value("where", where, 'axes with their values, such as {"nodes": 5}')
+    if not where:
+        return list(rows)
     dimensions = find_dimensions(rows)
+    examples = list({row["label"]: row for row in rows}.values())
+    about = {row["label"]: about_of(row, manifest) for row in examples}
+    keys = [LABEL, *dict.fromkeys(key for own in about.values() for key in own)]
     for name, wanted in where.items():
-        dimension = _require_dimension("where", name, dimensions)
-        values = (
-            wanted if isinstance(wanted, Iterable) and not isinstance(wanted, str) else [wanted]
-        )
-        ticks = {_require_tick(dimension, value) for value in values}
-        rows = [row for row in rows if dimension.tick_of(row) in ticks]
+        is_list = isinstance(wanted, Iterable) and not isinstance(wanted, str)
+        values = list(cast(Iterable[object], wanted)) if is_list else [wanted]
+        if name in keys and dimension_name(name) not in (it.name for it in dimensions):
+            known = {
+                row["label"]: [row["label"], own_line_label(row)]
+                if name == LABEL
+                else _spell_about_value(about[row["label"]].get(name))
+                for row in examples
+            }
+            labels = {it for value in values for it in _require_labels(name, value, known)}
+            rows = [row for row in rows if row["label"] in labels]
+        else:
+            dimension = _require_dimension("where", name, dimensions, keys)
+            ticks = {_require_tick(dimension, value) for value in values}
+            rows = [row for row in rows if dimension.tick_of(row) in ticks]
     if not rows:
-        raise invalid_value("where", dict(where), "values that some plotted trial has together")
+        raise invalid_value("where", dict(where), "values that some trial has together")
     return list(rows)
+
+
+def _spell_about_value(value: object) -> list[object]:
+    return [] if value is None else [format_about_value(value), value]
+
+
+def _require_labels(name: str, value: object, known: Mapping[str, Sequence[object]]) -> list[str]:
+    """Return the labels that `where[name]` selects, given the accepted values of each label."""
+    if labels := [label for label, accepted in known.items() if value in accepted]:
+        return labels
+    choices = dict.fromkeys(repr(accepted[-1]) for accepted in known.values() if accepted)
+    raise invalid_value(f"where.{name}", value, "one of " + ", ".join(choices))
 
 
 def _require_tick(dimension: Dimension, value: object) -> Tick:
@@ -262,12 +293,14 @@ def dimension_name(typed: str) -> str:
     return str(typed).replace("-", "_").replace(".", "_").removesuffix("_us")
 
 
-def _require_dimension(field: str, name: str, dimensions: Sequence[Dimension]) -> Dimension:
+def _require_dimension(
+    field: str, name: str, dimensions: Sequence[Dimension], others: Sequence[str] = ()
+) -> Dimension:
     known = {dimension.name: dimension for dimension in dimensions}
     typed = dimension_name(name)
     if typed in known:
         return known[typed]
-    names = [*known, *([CONFIGURATION] if field == "by" else [])]
+    names = [*known, *others, *([CONFIGURATION] if field == "by" else [])]
     if field == "by" and typed in ("label", "policy", "variant", "database"):
         typed = CONFIGURATION  # The error then suggests this name.
     raise unknown_name(field, str(name), names, "an axis of the sweep", typed=typed)

@@ -148,8 +148,8 @@ def describe_curves(
     further_points = [row for row in omitted if line_label(row) in drawn_labels]
     unnoticed = _describe_unplotted_anomalies(rows, further_points, columns, is_brief=True)
     return CurvesCaption(
-        assemble(_describe_source(manifest, rows, "trials"), anomalies),
-        assemble(_describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
+        assemble(describe_source(manifest, rows, "trials"), anomalies),
+        assemble(describe_source(manifest, rows, "lines"), anomalies, "The lines join"),
         assemble(_warn_of_busy_machine(rows), unnoticed, is_brief=True),
     )
 
@@ -401,7 +401,7 @@ def _warn_of_busy_machine(rows: Sequence[Row]) -> str:
     return ""
 
 
-def _describe_source(manifest: Manifest, rows: Sequence[Row], subject: str) -> str:
+def describe_source(manifest: Manifest, rows: Sequence[Row], subject: str) -> str:
     sources = {"sweep": f"The {subject} are simulated.", "recorded": "The histories were recorded."}
     return describe_real_servers(rows) or sources.get(manifest.get("kind", ""), "")
 

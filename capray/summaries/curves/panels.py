@@ -24,7 +24,6 @@ from typing import Any, NamedTuple, Self
 from capray.common.plain_data import Row
 from capray.common.text_files import format_csv
 from capray.common.theme import format_duration
-from capray.errors import invalid_value
 from capray.measures.definition import Anomaly
 from capray.measures.findings import unit_of
 from capray.measures.measure import parse_column
@@ -64,11 +63,10 @@ from capray.summaries.points.curve_dimensions import RESULT, result_name
 from capray.summaries.points.curve_points import PointSummary, is_true_or_false, summarize_point
 from capray.summaries.points.declared_facts import find_named_columns
 from capray.summaries.points.default_point import default_size_and_duration
-from capray.summaries.points.metric_titles import title_of
+from capray.summaries.points.metric_titles import declared_description, title_of
 from capray.summaries.points.plot_series import Estimate, read_point
 from capray.summaries.points.times_after_heal import are_sparse, runs_from_heal
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.rows import resolve_metric_column
 
 TITLE = "Availability and inconsistency during a network partition"
 CSV_HEADER = (
@@ -329,18 +327,8 @@ def metric_for(column: str, rows: Sequence[Row] = ()) -> Metric:
     units = {"us": "seconds", "share": _unit_of_share(column)}
     if column == "discarded_writes":
         units[how] = LOST_WRITES.unit
-    return Metric(column, title_of(column, rows), units.get(how, ""), how)
-
-
-def require_metric(name: str, rows: Sequence[Row]) -> Metric:
-    """Return the metric that a user named. Raise InputError if it is unknown or not numeric."""
-    columns = {column for row in rows for column in row}
-    column = resolve_metric_column(name, columns)
-    values = [value for row in rows if (value := row.get(column)) is not None]
-    is_numeric = any(isinstance(value, int | float) for value in values)
-    if values and not (is_numeric or is_true_or_false(rows, column)):
-        raise invalid_value("metrics", name, "a metric for which some trial has a number")
-    return measured_metric(column, rows)
+    unit = declared_description(column, rows).unit or units.get(how, "")
+    return Metric(column, title_of(column, rows), unit, how)
 
 
 def measured_metric(column: str, rows: Sequence[Row]) -> Metric:
@@ -637,8 +625,7 @@ def build_panel(axis: CurveAxis, metric: Metric, statistic: str = "mean") -> Pan
             if summary.mean:
                 is_median = statistic == "median"
                 centre = summary.spread if is_median else summary.mean
-                kind = read_point(trials, metric.column).kind
-                point = CurvePoint(tick, centre, trials, is_median, kind)
+                point = CurvePoint(tick, centre, trials, is_median, summary.reading.kind)
                 points.setdefault(label, []).append(point)
             if summary.censored or summary.is_distinct:
                 singles.setdefault(label, []).extend(_single_points(tick, summary))

@@ -17,12 +17,13 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
-from capray.measures.readings import count_never_ended, history_only_column
+from capray.measures.readings import Kind, Reading, combine
 from capray.summaries.points.outcomes import has_distinct_outcomes
-from capray.summaries.points.plot_series import Estimate, estimate_from_values, list_values
+from capray.summaries.points.plot_series import Estimate, estimate_from_values, read_trial
 from capray.sweep.stats import summarize
 
 VERDICTS = ("valid", "invalid")
+LOST_A_WRITE = "lost_a_write"
 STATISTICS = ("mean", "median")
 
 
@@ -35,12 +36,14 @@ class PointSummary(NamedTuple):
         values: The value of each trial that has one, with that trial.
         censored: The number of trials in which the timed event never happened.
         is_distinct: Whether the trials fall into distinct outcomes.
+        reading: What the trials show together, which says whether `mean` is only a bound.
     """
 
     mean: Estimate | None
     values: Sequence[tuple[float, Row]]
     censored: int
     is_distinct: bool
+    reading: Reading
 
     @property
     def spread(self) -> Estimate:
@@ -52,23 +55,31 @@ class PointSummary(NamedTuple):
 def is_true_or_false(rows: Iterable[Row], column: str) -> bool:
     """Return whether a metric is true or false in these trials, as a checker's verdict is."""
     values = (row.get(column) for row in rows)
-    return any(isinstance(value, bool) or value in VERDICTS for value in values)
+    return column == LOST_A_WRITE or any(isinstance(it, bool) or it in VERDICTS for it in values)
 
 
 def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
     """Summarize one metric over the trials of one point.
 
-    Some metrics, such as stale reads, need the database's own order of writes. If no trial has a
-    value, the variant that needs only the clients' history is used instead.
+    Some metrics, such as stale reads, need the database's own order of writes. For a trial without
+    that order, the variant that needs only the clients' history is used instead.
     """
-    censored = count_never_ended(rows, column)
-    if not (values := list_values(rows, column)):
-        column = history_only_column(column)
-        values = list_values(rows, column)
+    readings = [read_trial(row, column) for row in rows]
+    reading = combine(readings)
+    censored = sum(it.never_ended for it in readings)
+    values = [
+        # An upper bound says nothing about the least that the mean can be.
+        (it.low if (reading.kind, it.kind) == (Kind.AT_LEAST, Kind.AT_MOST) else it.position, row)
+        for it, row in zip(readings, rows)
+        if it.position is not None
+    ]
+    numbers = [(float(value), row) for value, row in values]
     if censored or not values:
-        return PointSummary(None, values, censored, False)
-    if all(is_true_or_false([row], column) for _, row in values):
-        fraction, low, high, trials, _ = summarize([bool(value) for value, _ in values])
-        return PointSummary(Estimate(fraction or 0.0, low, high, trials), values, 0, False)
-    is_distinct = has_distinct_outcomes([value for value, _ in values], unit_of(column) == "share")
-    return PointSummary(estimate_from_values(values, column), values, 0, is_distinct)
+        return PointSummary(None, numbers, censored, False, reading)
+    if all(isinstance(value, bool) for value, _ in values):
+        fraction, low, high, trials, _ = summarize([value for value, _ in values])
+        return PointSummary(
+            Estimate(fraction or 0.0, low, high, trials), numbers, 0, False, reading
+        )
+    is_distinct = has_distinct_outcomes([value for value, _ in numbers], unit_of(column) == "share")
+    return PointSummary(estimate_from_values(numbers, column), numbers, 0, is_distinct, reading)

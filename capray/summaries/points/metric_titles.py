@@ -9,9 +9,11 @@ from collections.abc import Iterable, Sequence
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
 from capray.measures.definition import Definition
+from capray.measures.descriptions import Description
 from capray.measures.measure import definition_of
+from capray.sweep.storage.manifest import Manifest
 
-OWN_TITLES = "titles of metrics"  # The column with the titles that a row's study declares.
+OWN_TITLES = "titles of metrics"  # The column with a result's `stored_descriptions`.
 QUALIFIERS = {  # in the order in which they follow the title
     "read": " for reads",
     "write": " for writes",
@@ -24,9 +26,17 @@ QUALIFIERS = {  # in the order in which they follow the title
 }
 
 
-def declared_title(column: str, rows: Iterable[Row]) -> str:
-    """Return the title that the trials' study declares for a column, or "" if there is none."""
-    return next((row[OWN_TITLES][column] for row in rows if column in row.get(OWN_TITLES, ())), "")
+def stored_descriptions(manifest: Manifest) -> dict[str, Description]:
+    """Return the title and the unit that a study or a custom metric declares for each column."""
+    units = manifest.get("metric_units", {})
+    titles = manifest.get("metric_titles", {})
+    return {column: Description(title, units.get(column, "")) for column, title in titles.items()}
+
+
+def declared_description(column: str, rows: Iterable[Row]) -> Description:
+    """Return the title and the unit that these trials' result declares, or else empty texts."""
+    declared = (row[OWN_TITLES][column] for row in rows if column in row.get(OWN_TITLES, ()))
+    return next(declared, Description(""))
 
 
 def title_of(column: str, rows: Iterable[Row] = ()) -> str:
@@ -37,7 +47,7 @@ def title_of(column: str, rows: Iterable[Row] = ()) -> str:
     >>> title_of("latency_p99_during_majority_write_us")
     'p99 latency for writes during the partition, majority side'
     """
-    if declared := declared_title(column, rows):
+    if declared := declared_description(column, rows).title:
         return _capitalize(declared)
     name, definition = column.removesuffix("_us"), definition_of(column)
     if definition is None:

@@ -225,7 +225,12 @@ def measure_value(row: Row, column: str) -> float | None:
 
 def read_point(rows: Iterable[Row], column: str) -> Reading:
     """Return the mean of a metric over the trials of one point, as summaries and figures show it."""
-    return combine(read_or_provable(row, _column_in(row, column)) for row in rows)
+    return combine(read_trial(row, column) for row in rows)
+
+
+def read_trial(row: Row, column: str) -> Reading:
+    """Return the reading of a metric that one trial adds to the mean of its point."""
+    return read_or_provable(row, _column_in(row, column))
 
 
 def _column_in(row: Row, column: str) -> str:

@@ -25,7 +25,7 @@ from capray.measures.readings import (
     word,
 )
 from capray.summaries.captions.conditions import SOME_KEYS
-from capray.summaries.captions.mean_text import format_mean_count
+from capray.summaries.captions.mean_text import format_custom_number, format_mean_count
 from capray.summaries.headline.spread import format_range, format_share_range
 from capray.summaries.headline.summary_by_database import STALE_COLUMNS
 from capray.summaries.points.applicability import (
@@ -163,7 +163,7 @@ def _metric_columns(points: Sequence[Trials], named: Sequence[str]) -> Iterator[
         has_no_fault = all(cell.reading.kind is Kind.NOT_APPLICABLE for cell in cells)
         if metric == WRITE_OUTAGE and metric not in named and has_no_fault:
             continue
-        above, below = HEADINGS.get(metric) or _split_heading(title_of(metric))
+        above, below = HEADINGS.get(metric) or _split_heading(title_of(metric, points[0]))
         yield PointColumn(above, below, cells, is_optional, metric=metric)
 
 
@@ -295,7 +295,7 @@ def metric_cell(trials: Trials, column: str) -> PointCell:
     """
     if column == "linearizable":
         return _linearizable_cell(trials)
-    format_number = format_mean_count if definition_of(column) else _format_custom_number
+    format_number = format_mean_count if definition_of(column) else format_custom_number
     show = {"us": _format_time, "share": percent}.get(unit_of(column), format_number)
     if column in LOSS_COLUMNS:
         return _loss_cell(trials, column, show)
@@ -307,7 +307,3 @@ def metric_cell(trials: Trials, column: str) -> PointCell:
     if cell.reading.position:
         return cell._replace(is_bad=True)
     return cell if stale_reads_apply(trials) else PointCell(NO_VALUE)
-
-
-def _format_custom_number(number: float) -> str:
-    return f"{number:,.0f}" if abs(number) >= 100 else f"{number:.3g}"

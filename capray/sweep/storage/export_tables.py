@@ -18,6 +18,7 @@ from capray.common.atomic_write import temporary_folder
 from capray.common.plain_data import Row
 from capray.common.text_files import FORMULA_START, escape_formula
 from capray.common.written_files import install_draft
+from capray.measures.descriptions import declared_type
 from capray.measures.unknown_values import clear_unknown_values
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
@@ -263,19 +264,17 @@ def _arrange_schema(types_by_column: dict[str, set[type]], has_names: bool) -> d
     axes = [name for name in types_by_column if name.startswith(AXIS_PREFIX)]
     leading = (*COORDINATE_COLUMNS, *axes, DISPLAY_NAME, *CONFIGURATION_COLUMNS, *COMMON_METRICS)
     return {
-        name: _column_type(types_by_column[name])
+        name: _column_type(name, types_by_column[name])
         for name in (*leading, *types_by_column)
         if name in types_by_column
     }
 
 
-def _column_type(value_types: set[type]) -> Any:
-    """Return the narrowest Polars type that can hold values of these Python types."""
+def _column_type(column: str, value_types: set[type]) -> Any:
+    """Return the narrowest Polars type for values of these types, or else the column's declared one."""
     import polars
 
-    types = value_types - {type(None)}
-    if not types:
-        return polars.Null
+    types = value_types - {type(None)} or {declared_type(column)}
     if types == {bool}:
         return polars.Boolean
     if types == {int}:

@@ -58,7 +58,7 @@ def test_only_the_directorys_own_plot_html_stores_arguments(directory, tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("name", "reason"), [("plot.html", "store_custom_figures"), (ARGUMENTS_FILE, "cannot be read")]
+    ("name", "reason"), [("plot.html", "save_plot"), (ARGUMENTS_FILE, "cannot be read")]
 )
 def test_the_export_says_that_it_omits_a_replaced_or_damaged_figure(directory, name, reason):
     capray.plot_curves(directory, directory / "plot.html")

@@ -1,0 +1,121 @@
+"""Provide `Results.save_plot`, which stores a user's Plotly figure as a page and for the report."""
+
+import re
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+
+import numpy as np
+import plotly.graph_objects as go
+import plotly.io
+
+from capray.common.atomic_write import make_write_error
+from capray.common.plain_data import Row
+from capray.common.theme import format_count
+from capray.errors import invalid_value
+from capray.plotting.drawing.style import COLOURS, page_layout
+from capray.reports.pages.custom_figures import load_custom_figures, store_custom_figures
+from capray.reports.pages.figure_html import figure_as_html
+from capray.reports.pages.html import figure_page_text
+from capray.reports.pages.sweep_page import load_report_rows
+from capray.reports.results_directory import FIGURE_FILE_NAMES, write_report
+from capray.summaries.captions.answer_caveats import describe_answer_caveats
+from capray.summaries.captions.conditions import describe_conditions
+from capray.summaries.curves.axes import point_of
+from capray.summaries.curves.caption import describe_source, describe_workload
+from capray.summaries.curves.several_results import rows_for_plotting
+from capray.sweep.results import Results
+from capray.sweep.storage.manifest import Manifest
+
+# The names of capray's own pages and exported figures.
+TAKEN_NAMES = ("report", "lesson", "over-time", "curves", *FIGURE_FILE_NAMES.values())
+ROW_HEIGHT = 240  # The height in pixels of each row of panels, unless the figure sets its height.
+
+
+def save_plot(results: Results, figure: go.Figure, name: str, caption: str) -> Path:
+    """Write the page of a figure, store the figure, and add it to the report if there is one."""
+    if not isinstance(figure, go.Figure):
+        accepts = "a Plotly figure. For a figure of plot_curves, call its method save or to_plotly"
+        raise invalid_value("figure", type(figure).__name__, accepts)
+    if not (isinstance(name, str) and re.fullmatch(r"\w[\w-]*", name)):
+        raise invalid_value("name", name, "letters, digits, - and _, without an extension")
+    if name.lower() in TAKEN_NAMES:
+        raise invalid_value("name", name, "a name that none of capray's own figures has")
+    manifest = results.manifest()
+    rows = rows_for_plotting(load_report_rows(results.ordered()), manifest)
+    if not rows:
+        raise invalid_value("directory", str(results.path), "results with at least one trial")
+    sentences = caption, _describe_gaps(figure), *_describe_trials(rows, manifest)
+    stored = _restyle(figure)
+    stored.layout.meta = {
+        "caption": " ".join(filter(None, sentences)),
+        "digest": manifest["digest"],
+    }
+    before = load_custom_figures(results.path, manifest)
+    try:
+        page = results.write_file(
+            f"{name}.html", figure_page_text(*figure_as_html("alone", stored))
+        )
+        store_custom_figures(results.path, **{name: stored})
+    except OSError as error:
+        raise make_write_error("name", error) from None
+    has_changed = load_custom_figures(results.path, manifest) != before
+    if has_changed and (results.path / "report.html").exists():
+        write_report(results)
+    return page
+
+
+def _restyle(figure: go.Figure) -> go.Figure:
+    """Return a copy of a figure that has capray's look, unless the user has chosen a template."""
+    copy = go.Figure(figure)
+    if copy.layout.height is None:
+        panel_rows = {axis.domain for axis in copy.select_yaxes()}
+        copy.layout.height = max(450, 120 + ROW_HEIGHT * len(panel_rows))
+    default = plotly.io.templates["plotly"]
+    if copy.layout.template not in (default, go.layout.Template()):
+        return copy
+    common = page_layout("", 450)
+    parts = {part: common[part] for part in ("font", "hovermode", "hoverlabel", "xaxis", "yaxis")}
+    copy.layout.template = {"layout": {**parts, "colorway": COLOURS}}
+    # Plotly Express copies the default template's colours into each trace.
+    colours = dict(zip(default.layout.colorway, COLOURS))
+    parts_with_colour = [
+        trace[part]
+        for trace in copy.data
+        for part in ("line", "marker")
+        if part in trace and "color" in trace[part] and isinstance(trace[part].color, str)
+    ]
+    if all(part.color in colours for part in parts_with_colour):
+        for part in parts_with_colour:
+            part.color = colours[part.color]
+    return copy
+
+
+def _describe_gaps(figure: go.Figure) -> str:
+    """Count the points that have only one coordinate, such as the null mean of a bound."""
+    gaps = 0
+    for trace in figure.data:
+        x, y = getattr(trace, "x", None), getattr(trace, "y", None)
+        if x is not None and y is not None and "z" not in trace:
+            gaps += sum(_is_missing(a) != _is_missing(b) for a, b in zip(x, y))
+    return f"The figure omits {format_count(gaps, 'point')} without an exact value." if gaps else ""
+
+
+def _is_missing(value: object) -> bool:
+    return value is None or (isinstance(value, float | np.floating) and bool(np.isnan(value)))
+
+
+def _describe_trials(rows: Sequence[Row], manifest: Manifest) -> list[str]:
+    """Return the sentences of a caption that hold for any figure of these trials."""
+    counts = Counter(map(point_of, rows)).values()
+    fewest, most = min(counts), max(counts)
+    seeds = format_count(most, "seed") if fewest == most else f"{fewest} to {most} seeds"
+    conditions = describe_conditions(rows)
+    return [
+        describe_source(manifest, rows, "trials"),
+        f"Each point of the sweep has {seeds}.",
+        conditions.partition,
+        describe_workload(rows),
+        *conditions.notes,
+        describe_answer_caveats(rows, manifest),
+    ]
