@@ -154,6 +154,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             1", "2 2")`. List only one value for a setting if nearly all deployments use that value.
         former_defaults: The defaults that capray has changed. Each `defaults_revision` maps to the
             fields' values before that revision, with which older results are still read.
+        former_defaults_without_zones: The same for the defaults that have changed only in clusters
+            without zones.
 
     Example:
         >>> class MySettings(Settings, frozen=True):
@@ -163,6 +165,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     usual: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     former_defaults: ClassVar[Mapping[int, Mapping[str, Any]]] = {}
+    former_defaults_without_zones: ClassVar[Mapping[int, Mapping[str, Any]]] = {}
 
     def problems(self, nodes: int) -> list[str]:
         """Check these settings for a cluster of a given size.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import lru_cache
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -27,15 +28,20 @@ FIRST_WORKLOAD: Mapping[str, Any] = {"rate": 20, "keys": 5}
 
 
 @lru_cache(maxsize=256)
-def settings_at_revision(settings: type[Settings], revision: int) -> Mapping[str, Any]:
+def settings_at_revision(
+    settings: type[Settings], revision: int, has_zones: bool = True
+) -> Mapping[str, Any]:
     """Return the defaults at `revision` of those settings whose defaults have changed since.
 
     A setting that a subclass declares again has the subclass's default at every revision.
     """
+    changes = [*settings.former_defaults.items()]
+    if not has_zones:
+        changes += settings.former_defaults_without_zones.items()
     former: dict[str, Any] = {}
-    for changed_in in sorted(settings.former_defaults, reverse=True):
+    for changed_in, values in sorted(changes, key=itemgetter(0), reverse=True):
         if changed_in > revision:
-            former |= settings.former_defaults[changed_in]
+            former |= values
     return {name: value for name, value in former.items() if is_declared_once(settings, name)}
 
 

@@ -2,7 +2,8 @@
 
 Results and saved stories name only the values that were given, and record `DEFAULTS_REVISION`. To
 change the default of a setting, raise that number and add the old value to `former_defaults` in the
-policy's `Settings`. Revision 0 stands for all releases up to 0.14.0, and revision 1 for 0.15.0.
+policy's `Settings`. Revision 0 stands for all releases up to 0.14.0, revision 1 for 0.15.0, and
+revision 2 for 0.16.0.
 """
 
 from collections.abc import Mapping
@@ -19,7 +20,7 @@ from capray.scenario.former_keys import keys_at_revision_1
 from capray.scenario.links import Link
 from capray.scenario.workload import ROWS_PER_TRANSACTION, override_workload
 
-DEFAULTS_REVISION = 2
+DEFAULTS_REVISION = 3
 
 
 def require_known_revision(revision: int) -> None:
@@ -52,8 +53,10 @@ def state_former_defaults(raw: Mapping[str, Any], revision: int) -> dict[str, An
     with suppress(InputError):
         policy = load(raw["policy"]) if isinstance(raw.get("policy"), str) else None
     if policy and isinstance(given := raw.get("settings", {}), dict):
-        former = settings_at_revision(policy.Settings, revision)
+        former = settings_at_revision(policy.Settings, revision, bool(raw.get("zones")))
         stated["settings"] = with_unless_given(given, msgspec.to_builtins(former))
+    if revision >= 2:
+        return stated
     stated.setdefault("final_reads", True)
     if isinstance(given := raw.get("workload", {}), dict):
         stated["workload"] = override_workload(FIRST_WORKLOAD, given)

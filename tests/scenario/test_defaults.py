@@ -152,7 +152,7 @@ def test_the_summary_names_the_release(monkeypatch, capsys):
 
 def test_a_saved_story_keeps_its_defaults():
     raw = {"policy": "etcd", "steps": "1s read x at A"}
-    assert tomllib.loads(story_toml(story_from_dict(raw)))["defaults_revision"] == 2
+    assert tomllib.loads(story_toml(story_from_dict(raw)))["defaults_revision"] == 3
     older = story_from_dict(raw | {"defaults_revision": 0})
     saved = story_from_dict(tomllib.loads(story_toml(older)))
     assert saved.scenario().policy_settings.version == "3.4"

@@ -92,7 +92,7 @@ def with_worst_placement(question: TuningQuestion) -> TuningQuestion:
     """
     filled = fill_question_defaults(question)
     raw = apply_fault_profiles(filled.raw, filled.faults) if filled.faults else filled.raw
-    scenario = _current_scenario(filled._replace(raw=raw))
+    scenario = _current_scenario(filled._replace(raw=raw)).for_seed(question.seed)
     keys = count_needed_keys(scenario, preview_faults(scenario, question.seed))
     return with_workload_defaults(question, {"keys": max(keys, scenario.workload.keys)})
 

@@ -49,15 +49,16 @@ class TrialPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def extended_scenario(self) -> Scenario:
-        """The scenario with the length for which the servers really run."""
+        """The scenario with the seed's settings, and with the length for which the servers run."""
         if not self.extension_us:
-            return self.scenario
+            return self.scenario.for_seed(self.seed)
         load_us = self.scenario.load_us + self.extension_us
-        return msgspec.structs.replace(self.scenario, duration_us=load_us)
+        return msgspec.structs.replace(self.scenario, duration_us=load_us).for_seed(self.seed)
 
     def database_on(self, node: int) -> Database:
         """Create the object that stands for the servers and the client of `node`."""
-        return self.database(node, self.scenario.nodes, self.scenario.policy_settings, self.paths)
+        settings = self.scenario.for_seed(self.seed).policy_settings
+        return self.database(node, self.scenario.nodes, settings, self.paths)
 
 
 def plan_trial(
@@ -110,7 +111,7 @@ def require_supported(scenario: Scenario, databases: Sequence[str] = ()) -> type
 def find_unsupported(scenario: Scenario, database: type[Database]) -> Iterator[str]:
     """Yield the name of each part of the scenario that real servers cannot apply."""
     for name in scenario.given_settings:
-        if name not in database.supported_settings:
+        if name not in database.supported_settings and not scenario.is_pinned_to_default(name):
             yield f"the setting {name.removesuffix('_us')}"
     own = (*database.operator_actions, *database.process_commands)
     supported = SUPPORTED_ACTIONS | {f"act {name}" for name in own}

@@ -18,6 +18,7 @@ from capray.explaining.violation.one_sentence import name_nodes
 from capray.policies import load as load_policy
 from capray.record.operation_kinds import LOCKS
 from capray.record.record import Operation
+from capray.replica import Settings
 from capray.scenario.fault_kinds import kind_named
 from capray.scenario.partition_shapes import SHAPES
 from capray.scenario.stories.steps import (
@@ -109,8 +110,10 @@ def story_of(schedule: Schedule, description: str, expect: Sequence[str], claim:
 
 
 def unscripted_fields(raw: Raw) -> Raw:
-    """Return the field that gives a story the timing of a search's trial, if the two can differ."""
-    can_differ = raw.get("until_settled") or load_policy(raw["policy"]).start_time_us
+    """Return the field that gives a story the timing and placement of a search's trial."""
+    policy = load_policy(raw["policy"])
+    uses_seed = policy.Settings.left_to_chance is not Settings.left_to_chance
+    can_differ = raw.get("until_settled") or policy.start_time_us or uses_seed
     return {"scripted": raw.get("scripted", False)} if can_differ else {}
 
 

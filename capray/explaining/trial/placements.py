@@ -20,6 +20,7 @@ from capray.measures.side_names import (
     name_side_in_words,
     side_order,
 )
+from capray.policies.common.ring_sampling import ENOUGH_KEYS
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.replica.profile import Placement
@@ -74,7 +75,7 @@ def placements_in_trial(scenario: Scenario, record: Record) -> tuple[Placement, 
     """Return the placements of one trial, in which real servers may have chosen a role by chance."""
     if record.real and record.real.cluster:
         scenario = AddonHook.REAL_SCENARIO.load()(scenario, record)
-    return placements_of(scenario)
+    return placements_of(scenario.for_seed(record.seed))
 
 
 def describe_placements(scenario: Scenario, record: Record) -> Iterator[str]:
@@ -92,6 +93,8 @@ def describe_placements(scenario: Scenario, record: Record) -> Iterator[str]:
             text += f": {sides}"
         if placement.setting and placement.alternatives:
             text += f" (an assumption that you can change with {placement.setting})"
+        elif placement.setting in scenario.chance_settings and record.real is None:
+            text += f" (selected by the seed, unless you set {placement.setting})"
         elif placement.setting and record.real is None:  # Real servers may ignore the setting.
             text += f" (set by {placement.setting})"
         yield text
@@ -130,14 +133,18 @@ def _name_places(fault: FaultWindow, struck: Sequence[int]) -> Iterator[tuple[Se
             yield group, f"on the side of {name_side_by_nodes(group)}"
 
 
-def describe_sampling(scenario: Scenario) -> str:
-    """Return a warning if too few keys or tokens make the effect of faults unrepresentative."""
+def describe_sampling(scenario: Scenario, seeds: int = 1) -> str:
+    """Return a warning if too few keys or tokens make the effect of faults unrepresentative.
+
+    If each of several `seeds` places the keys anew, the interval over the seeds covers that choice.
+    """
     if not scenario.faults or not any(scenario.rates):
         return ""
     profile = profile_of(scenario.policy_class)
-    return profile.sampling_warning(
-        scenario.policy_settings, scenario.nodes, scenario.workload.keys
-    )
+    keys = scenario.workload.keys
+    if seeds > 1 and profile.placement_setting in scenario.chance_settings:
+        keys = max(keys, ENOUGH_KEYS, scenario.nodes)
+    return profile.sampling_warning(scenario.policy_settings, scenario.nodes, keys)
 
 
 def describe_sweep_placements(sweep: Sweep, nodes: int | None) -> list[str]:
@@ -149,10 +156,11 @@ def describe_sweep_placements(sweep: Sweep, nodes: int | None) -> list[str]:
     placed: dict[str, str] = {}
     warned: dict[str, str] = {}
     for name, scenario in _one_faulty_scenario_per_size(sweep):
-        roles = [f"{it.role} on {name_nodes(it.nodes)}" for it in placements_of(scenario)]
+        fixed = (it for it in placements_of(scenario) if it.setting not in scenario.chance_settings)
+        roles = [f"{it.role} on {name_nodes(it.nodes)}" for it in fixed]
         if roles and scenario.nodes == nodes:
             placed[name] = f"{'; '.join(roles)}."
-        if warning := describe_sampling(scenario):
+        if warning := describe_sampling(scenario, sweep.seeds):
             warned[name] = warning
     lines = []
     for opening, texts in (("Placement in", placed), ("Warning for", warned)):

@@ -35,6 +35,7 @@ CommitLevel = Literal[
 WriteLevel = Literal["ANY", ReadLevel]
 SERIAL_LEVELS = ("SERIAL", "LOCAL_SERIAL")
 NO_LIMIT_US = 2_000_000_000_000  # fd_max_interval in versions 5.0.0 to 5.0.6
+OVER_SITES = {"strategy": "network_topology"}
 Count = Annotated[int, Meta(ge=0)]
 PerSite = tuple[Annotated[int, Meta(ge=1, le=1000)], ...]
 Time = Annotated[int, Meta(ge=1000)]  # microseconds
@@ -59,8 +60,9 @@ class CassandraSettings(Settings, frozen=True):
         list such as 3,2 gives each data centre its own factor.
     strategy: The keyspace's replication strategy. With simple (SimpleStrategy), the replicas are
         the next nodes on the ring. With network_topology (NetworkTopologyStrategy), every data
-        centre has the full replication factor, spread over its racks. The default is simple, or
-        network_topology if the scenario's zones are racks.
+        centre has the full replication factor, spread over its racks. The default is
+        network_topology if the cluster has several data centres, regions or racks, and otherwise
+        simple.
     datacenters: The number of data centres, to which the nodes are assigned in turn. Only the
         strategy network_topology distinguishes data centres. The default of 0 means one data centre
         for each region of the link, as with Ec2Snitch. A list such as 6,3 gives the size of each
@@ -70,9 +72,11 @@ class CassandraSettings(Settings, frozen=True):
         are the racks. A list such as 4,2,3 gives the size of each rack, one data centre after another.
     zones_as_racks: Whether the snitch reports each of a scenario's zones as a rack. The default of
         true is chosen for capray. With --config, it is false unless the files define racks.
-    num_tokens: The number of tokens (virtual nodes) of each node. Several tokens are random, and
-        the same for all seeds. A single token gives an evenly spaced ring. The default is 16, as
-        in cassandra.yaml.
+    num_tokens: The number of tokens (virtual nodes) of each node. Several tokens are random. A
+        single token gives an evenly spaced ring, as an operator sets it with initial_token. The
+        default is 16, as in cassandra.yaml.
+    token_seed: The number that selects the random tokens. By default it is the trial's seed, so
+        that each seed has its own ring. In a story, the default is 0.
     coordinator_only: The number of nodes, counted from the last node, that store no data and only
         coordinate requests (join_ring=false). The default is 0.
     partitioner: How keys are placed on the ring. The default is murmur3 (Murmur3Partitioner). With
@@ -223,7 +227,9 @@ class CassandraSettings(Settings, frozen=True):
             "fd_max_interval_us": NO_LIMIT_US,
         },
         2: {"hint_timers_drift": False},
+        3: {"token_seed": 0},
     }
+    former_defaults_without_zones: ClassVar = {3: {"strategy": "simple"}}
 
     read_consistency: ReadLevel = "ONE"
     write_consistency: WriteLevel = "ONE"
@@ -281,10 +287,23 @@ class CassandraSettings(Settings, frozen=True):
     zones_as_racks: bool = True
     join_as_seed: bool = True
     hint_timers_drift: bool = True
+    token_seed: Count = 0
+
+    def left_to_chance(self, seed: int, nodes: int) -> dict[str, int]:
+        """Let the seed select the tokens, as BootStrapper.getRandomTokens does in a real cluster."""
+        return {"token_seed": seed} if self.num_tokens > 1 else {}
+
+    def defaults_for_size(self, nodes: int) -> dict[str, str]:
+        """Spread each key's replicas over the data centres and racks, if there are several."""
+        return OVER_SITES if self.centres > 1 or site_count(self.racks) > 1 else {}
+
+    def defaults_in_regions(self, regions: int) -> dict[str, str]:
+        """Give each region its own replicas, unless `datacenters` joins the regions."""
+        return {} if self.datacenters else OVER_SITES
 
     def defaults_in_zones(self, zones: tuple[int, ...]) -> dict[str, str]:
         """Spread each key's replicas over the zones, if the snitch reports them."""
-        return {"strategy": "network_topology"} if self.zones_as_racks else {}
+        return {"strategy": "network_topology" if self.zones_as_racks else "simple"}
 
     def in_regions(self, regions: int) -> CassandraSettings:
         """Return these settings with the number of data centres filled in, if it is not set.

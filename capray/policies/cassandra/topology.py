@@ -32,7 +32,7 @@ class Topology:
         self.factors = settings.factors(nodes)
         self.factor = self.factors[0]
         self.slots = settings.ring_nodes(nodes)
-        self.ring = ring.build_token_ring(self.slots, settings.num_tokens)
+        self.ring = ring.build_token_ring(self.slots, settings.num_tokens, settings.token_seed)
         self.places = len(self.ring.tokens)
         self.normal = {node: node for node in members if node < self.slots}  # slot -> node
         self.joining: dict[int, int] = {}  # node -> slot

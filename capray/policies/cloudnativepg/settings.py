@@ -60,7 +60,7 @@ class CloudNativePgSettings(ServerSettings, frozen=True):
         "synchronous_number": ("0", "1"),
         "smart_shutdown_timeout": ("180s", "0s"),
     }
-    former_defaults: ClassVar = {1: {"control_plane": -1}}
+    former_defaults: ClassVar = {**ServerSettings.former_defaults, 1: {"control_plane": -1}}
 
     control_plane: int = -1
     node_monitor_grace_period_us: Time = 50_000_000

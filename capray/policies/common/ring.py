@@ -119,22 +119,19 @@ class TokenRing(NamedTuple):
 
 
 @lru_cache(maxsize=32)
-def build_token_ring(nodes: int, num_tokens: int) -> TokenRing:
-    """Return the ring on which each node has `num_tokens` tokens.
-
-    Random tokens are the same in every trial, because a key's replicas depend only on the settings.
-    """
+def build_token_ring(nodes: int, num_tokens: int, seed: int) -> TokenRing:
+    """Return the ring on which each node has `num_tokens` tokens. `seed` selects random tokens."""
     if num_tokens == 1:
         return TokenRing(initial_tokens(nodes), tuple(range(nodes)))
-    stream = Stream(0, "tokens")
+    stream = Stream(seed, "tokens")
     owner_of = {stream.bits() - TOP: node for node in range(nodes) for _ in range(num_tokens)}
     tokens = tuple(sorted(owner_of))
     return TokenRing(tokens, tuple(owner_of[each] for each in tokens))
 
 
 def owner(key: str, nodes: int, partitioner: str = "murmur3") -> int:
-    """Return the node whose token range contains `key`, if each node has one token."""
-    return build_token_ring(nodes, 1).range_of(key, partitioner)
+    """Return the number of the token range that contains `key`, if each node has one token."""
+    return build_token_ring(nodes, 1, 0).range_of(key, partitioner)
 
 
 def datacenter(node: int, datacenters: Layout) -> int:
@@ -178,11 +175,6 @@ def split_racks(racks: Layout, datacenter_sizes: Sequence[int]) -> list[Layout]:
     if rack_ends[-1] != centre_ends[-1] or not set(centre_ends) <= set(rack_ends):
         return []
     return [racks[start:end] for start, end in pairwise(map(rack_ends.index, centre_ends))]
-
-
-def simple_strategy(first: int, nodes: int, factor: int) -> tuple[int, ...]:
-    """Return the replicas under SimpleStrategy, which are `factor` nodes clockwise from `first`."""
-    return tuple((first + i) % nodes for i in range(factor))
 
 
 def pick_replicas_across_racks(

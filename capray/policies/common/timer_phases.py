@@ -8,6 +8,8 @@ A scripted trial has no such phases, because its author times each step (`Replic
 
 from capray.replica import Replica, Stream
 
+WRITEBACK_US = 30_000_000  # dirty_expire_interval in Linux's mm/page-writeback.c
+
 
 def draw_phase_us(owner: Replica, timer: str, period_us: int) -> int:
     """Return how much of its period the timer with the name `timer` has passed at time 0.
@@ -23,3 +25,14 @@ def time_to_next_run_us(owner: Replica, timer: str, period_us: int) -> int:
     if owner.is_scripted:
         return period_us
     return period_us - (owner.elapsed + draw_phase_us(owner, timer, period_us)) % period_us
+
+
+def time_to_writeback_us(owner: Replica, writeback_seed: int) -> int:
+    """Return the time until the kernel of a host next writes its page cache to disk.
+
+    `writeback_seed` selects each host's phase. With -1, a whole period remains.
+    """
+    if writeback_seed == -1:
+        return WRITEBACK_US
+    phase_us = Stream(writeback_seed, "writeback", owner.node).below(WRITEBACK_US)
+    return WRITEBACK_US - (owner.elapsed + phase_us) % WRITEBACK_US

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 class Profile(DatabaseProfile):
     name = "dynamo"
+    placement_setting = "ring_seed"
     title = "Dynamo"
     leader = ""
     conflict_winner = "newer"

@@ -1,12 +1,21 @@
 """The settings of the `dynamo` policy, with defaults from DeCandia et al., "Dynamo" (SOSP 2007)."""
 
+from functools import lru_cache
 from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
-from capray.replica import Settings
+from capray.replica import Settings, Stream
 
 Time = Annotated[int, Meta(ge=1000)]  # microseconds
+
+
+@lru_cache(maxsize=512)
+def _order_nodes(nodes: int, seed: int) -> tuple[int, ...]:
+    if seed == -1:
+        return tuple(range(nodes))
+    stream = Stream(seed, "ring order")
+    return tuple(sorted(range(nodes), key=lambda _: stream.bits()))
 
 
 class DynamoSettings(Settings, frozen=True):
@@ -44,9 +53,14 @@ class DynamoSettings(Settings, frozen=True):
     partitioner: How keys are placed on the ring. The default, murmur3, hashes the key as the
         cassandra policy does, whereas the paper uses MD5. With key_number, the number in the key's
         name decides the place.
+    ring_seed: The number that selects the order of the nodes on the ring, which is random in the
+        paper (section 4.2). By default it is the trial's seed. With -1, the nodes are in the order
+        of their numbers, which is the default in a story and with the partitioner key_number.
     """
 
     usual: ClassVar = {"w r": ("2 2", "1 1", "1 3", "3 1"), "sloppy_quorum": ("true", "false")}
+
+    former_defaults: ClassVar = {3: {"ring_seed": -1}}
 
     n: Annotated[int, Meta(ge=0)] = 0
     r: Annotated[int, Meta(ge=0)] = 0
@@ -62,6 +76,20 @@ class DynamoSettings(Settings, frozen=True):
     handoff_interval_us: Time = 5_000_000
     anti_entropy_interval_us: Annotated[int, Meta(ge=0)] = 10_000_000
     partitioner: Literal["murmur3", "key_number"] = "murmur3"
+    ring_seed: Annotated[int, Meta(ge=-1)] = -1
+
+    def left_to_chance(self, seed: int, nodes: int) -> dict[str, int]:
+        """Let the seed select the order of the nodes, unless the keys' numbers name the nodes."""
+        return {"ring_seed": seed} if self.partitioner == "murmur3" else {}
+
+    def clockwise(self, place: int, nodes: int, count: int) -> tuple[int, ...]:
+        """Return `count` consecutive nodes of the ring, beginning with the key range `place`."""
+        order = _order_nodes(nodes, self.ring_seed)
+        return tuple(order[(place + step) % nodes] for step in range(count))
+
+    def place_of(self, node: int, nodes: int) -> int:
+        """Return the number of the key range that `node` owns."""
+        return _order_nodes(nodes, self.ring_seed).index(node)
 
     def replicas(self, nodes: int) -> int:
         """Return N, the number of replicas of each key, in a cluster of `nodes` nodes."""

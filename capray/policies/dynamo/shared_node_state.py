@@ -36,13 +36,13 @@ class Server(Replica):
         """Return the replicas of `key`, which are its owner and the next n - 1 nodes on the
         ring.
         """
-        return ring.simple_strategy(
-            ring.owner(key, nodes, settings.partitioner), nodes, settings.replicas(nodes)
-        )
+        place = ring.owner(key, nodes, settings.partitioner)
+        return settings.clockwise(place, nodes, settings.replicas(nodes))
 
     def hosted(self, node: int) -> tuple[int, ...]:
-        """Return the key ranges that `node` replicates, each identified by the range's owner."""
-        return tuple(sorted((node - i) % self.nodes for i in range(self.count)))
+        """Return the key ranges that `node` replicates, each identified by its place on the ring."""
+        place = self.settings.place_of(node, self.nodes)
+        return tuple(sorted((place - i) % self.nodes for i in range(self.count)))
 
     def new_id(self) -> int:
         """Return a message id that is unique on this node."""

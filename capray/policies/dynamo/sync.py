@@ -60,7 +60,11 @@ class Sync:
         host = self.host
         host.later(host.settings.anti_entropy_interval_us, self.begin)
         mine = host.hosted(host.node)
-        sharing = {(owner + i) % host.nodes for owner in mine for i in range(host.count)}
+        sharing = {
+            node
+            for place in mine
+            for node in host.settings.clockwise(place, host.nodes, host.count)
+        }
         partners = [n for n in sorted(sharing - {host.node}) if not host.membership.suspected[n]]
         if partners:
             peer = partners[host.stream.below(len(partners))]

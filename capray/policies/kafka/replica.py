@@ -38,6 +38,7 @@ Simplifications:
 from collections.abc import Callable
 from typing import Any
 
+from capray.policies.common.timer_phases import time_to_writeback_us
 from capray.policies.kafka import status_text
 from capray.policies.kafka.broker import CLEAN_SHUTDOWN, Broker
 from capray.policies.kafka.client_dispatch import JavaClient
@@ -84,7 +85,6 @@ from capray.replica import Action, Activity, Message, PendingWork, Replica, Requ
 from capray.replica.recovery import median_us
 
 LEADER, FOLLOWER, LAGGING = "leader", "follower", "lagging"  # a lagging broker is not in the ISR
-WRITE_BACK_US = 30_000_000  # Linux: vm.dirty_expire_centisecs
 LOGS = ("log", "truncate")  # the kinds of journal record that belong to topic partitions
 # The time in which a broker's threads end. Real leaders (4.1.1) exited 2.73 s and 2.79 s after
 # SIGTERM, of which the heartbeats of the controlled shutdown explain 2.05 s.
@@ -122,7 +122,7 @@ class Kafka(Replica):
         self.callers: set[tuple[int, str]] = set()  # the open incoming connections
         self.running = False
         self.stored: list[Any] = []  # the saved KRaft records, kept until the process has booted
-        self.first = settings.servers(nodes)[0]
+        self.first = settings.replicas("k0", nodes)[0]
         self.announced_role = ""  # the role that was last announced
         self.image = Image({}, {})
         self.quorum = Quorum(self, self, settings)
@@ -197,7 +197,7 @@ class Kafka(Replica):
     def on_start(self) -> None:
         self.running = True
         self._announce(LEADER if self.node == self.first else FOLLOWER)
-        self.later(WRITE_BACK_US, self._write_back)
+        self._await_writeback()
         self.quorum.begin(self._first_entries(), self.settings.first_controller(self.nodes))
         if self.broker is not None:
             self.broker.start()
@@ -219,11 +219,14 @@ class Kafka(Replica):
         records.
         """
         self.persist(("synced", "", None))
-        self.later(WRITE_BACK_US, self._write_back)
+        self._await_writeback()
+
+    def _await_writeback(self) -> None:
+        self.later(time_to_writeback_us(self, self.settings.writeback_seed), self._write_back)
 
     def _boot(self) -> None:
         self.running = True
-        self.later(WRITE_BACK_US, self._write_back)
+        self._await_writeback()
         self.quorum.restart(self._first_entries(), self.stored)
         if self.broker is not None:
             markers = [record[1] for record in self.stored if record[0] == CLEAN_SHUTDOWN]

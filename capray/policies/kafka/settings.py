@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from capray.errors import invalid_value
 from capray.policies.kafka.kraft.metadata import partition_number
 from capray.policies.kafka.kraft.replica_placement import place_round, place_round_without_racks
-from capray.replica import Settings
+from capray.replica import Settings, Stream
 from capray.replica.sites import Layout, site_count, site_of, site_order
 
 NO_RACK = ("no-rack",)  # the broker_rack of brokers that are in zones but have no rack
@@ -96,9 +96,15 @@ class KafkaSettings(ClientSettings, frozen=True):
         `controllers` does not name, or all nodes if that leaves none.
     controllers: The nodes that run a controller. Kafka calls it controller.quorum.voters. The
         default of all nodes is chosen for capray.
-    active_controller: The node whose controller is active at first. The default of -1 selects the
-        last controller, and is chosen for capray so that this node does not also lead the first
-        topic partition.
+    active_controller: The node whose controller is active at first. By default the seed selects
+        one, because any voter can win the election. The value -1, which is the default in a story,
+        stands for the last controller.
+    placement_seed: The number that selects the brokers of each topic partition. By default it is the
+        trial's seed. With -1, the default in a story, the first broker leads the first key, and the
+        following keys fill the brokers in order.
+    writeback_seed: The number that selects when, in each period of 30 s, Linux writes a host's
+        records to disk. By default it is the trial's seed. With -1, the default in a story, each
+        period begins with the start of the process.
     default_replication_factor: The number of replicas of each topic partition, up to the number of
         brokers. The default of 3 is chosen for capray, and Kafka's default is 1.
     min_insync_replicas: The minimum number of in-sync replicas, below which writes with acks=all
@@ -158,6 +164,10 @@ class KafkaSettings(ClientSettings, frozen=True):
         "unclean_leader_election_enable": ("false", "true"),
     }
 
+    former_defaults: ClassVar = {
+        3: {"active_controller": -1, "placement_seed": -1, "writeback_seed": -1}
+    }
+
     brokers: tuple[int, ...] = ()
     controllers: tuple[int, ...] = ()
     active_controller: int = -1
@@ -182,6 +192,14 @@ class KafkaSettings(ClientSettings, frozen=True):
     broker_rack: tuple[str, ...] = ()
     controlled_shutdown_enable: bool = True
     zones_as_racks: bool = True
+    placement_seed: Annotated[int, Meta(ge=-1)] = -1
+    writeback_seed: Annotated[int, Meta(ge=-1)] = -1
+
+    def left_to_chance(self, seed: int, nodes: int) -> dict[str, int]:
+        """Let the seed select the active controller, the replicas and the phases of the writeback."""
+        voters = self.voters(nodes)
+        active = voters[Stream(seed, "active controller").below(len(voters))]
+        return {"active_controller": active, "placement_seed": seed, "writeback_seed": seed}
 
     def in_zones(self, zones: Layout) -> KafkaSettings:
         """Make each zone a rack (Kafka's documentation, "Balancing Replicas Across Racks").
@@ -221,9 +239,10 @@ class KafkaSettings(ClientSettings, frozen=True):
         servers = self.servers(nodes)
         shuffles, first = divmod(partition_number(name), len(servers))
         factor = self.default_replication_factor
-        if self.broker_rack == NO_RACK:
+        if self.broker_rack == NO_RACK and self.placement_seed == -1:
             return place_round_without_racks(servers, factor, shuffles)[first]
-        return place_round(servers, self.broker_rack or NO_RACK, factor, shuffles)[first]
+        racks = self.broker_rack or NO_RACK
+        return place_round(servers, racks, factor, shuffles, self.placement_seed)[first]
 
     def checks(self, nodes: int) -> Iterator[tuple[str, bool, str]]:
         yield from super().checks(nodes)

@@ -73,7 +73,10 @@ class PatroniSettings(ServerSettings, frozen=True):
         several nodes, unless the scenario lists nodes in `client_hosts`.
     """
 
-    former_defaults: ClassVar = {2: {"client_hosts": (), "client_discovery": False}}
+    former_defaults: ClassVar = {
+        **ServerSettings.former_defaults,
+        2: {"client_hosts": (), "client_discovery": False},
+    }
     usual: ClassVar = {
         "ttl loop_wait retry_timeout": ("30s 10s 10s", "20s 5s 5s", "60s 10s 20s"),
         "synchronous_mode": ("false", "true"),

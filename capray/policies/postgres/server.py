@@ -18,6 +18,7 @@ from typing import Any
 
 from capray.policies.common.sql_driver import READ_ONLY, REFUSED, TERMINATED
 from capray.policies.common.sql_messages import Cancel, Ready, Result, Select, Startup, Update
+from capray.policies.common.timer_phases import time_to_writeback_us
 from capray.policies.postgres import wal
 from capray.policies.postgres.advisory import AdvisoryLocks
 from capray.policies.postgres.commit_path import CALLER, Sessions
@@ -51,7 +52,6 @@ READ_WRITE = "read-write"  # the `level` of a request whose client needs a prima
 ROW = "row"  # the value of an `acquire` that uses SELECT ... FOR UPDATE and no advisory lock
 # The time from a start to the first query, in four restarts of an almost empty PostgreSQL 15.18.
 START_US = 100_000
-WRITEBACK_US = 30_000_000  # dirty_expire_interval in Linux's mm/page-writeback.c
 MESSAGES = (*messages_in("capray.policies.common.sql_messages"), *wal.MESSAGES)
 
 
@@ -401,7 +401,8 @@ class Server:
         self.owner.persist(record, sync and self.settings.fsync)
         if not (self.settings.fsync or self.is_writeback_due):
             self.is_writeback_due = True
-            self.owner.later(WRITEBACK_US, self._write_back)
+            delay_us = time_to_writeback_us(self.owner, self.settings.writeback_seed)
+            self.owner.later(delay_us, self._write_back)
 
     def refuses_wal(self) -> bool:
         """React to a commit while the disk is full, and return whether the commit must be dropped.

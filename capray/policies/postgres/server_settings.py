@@ -1,7 +1,7 @@
 """The settings of a PostgreSQL server, shared by the `postgres` and `patroni` policies."""
 
-from collections.abc import Iterator
-from typing import Annotated, Literal
+from collections.abc import Iterator, Mapping
+from typing import Annotated, Any, ClassVar, Literal
 
 from msgspec import Meta
 
@@ -19,9 +19,19 @@ class DiskSettings(TransactionSettings, frozen=True, kw_only=True):
     fsync: Whether the server syncs its WAL. Without syncs, a host crash loses the WAL of up to 30 s,
         which Linux has not yet written. A real server can then also be corrupted, which is not
         modelled. The default is true (manual 20.5.1 and 30.4).
+    writeback_seed: The number that selects when, in each period of 30 s, Linux writes a host's
+        unsynced WAL. By default it is the trial's seed. With -1, the default in a story, Linux
+        writes 30 s after the first unsynced record, which is the latest possible time.
     """
 
+    former_defaults: ClassVar[Mapping[int, Mapping[str, Any]]] = {3: {"writeback_seed": -1}}
+
     fsync: bool = True
+    writeback_seed: Annotated[int, Meta(ge=-1)] = -1
+
+    def left_to_chance(self, seed: int, nodes: int) -> dict[str, int]:
+        """Let the seed select the phase of the kernel's writeback, if the WAL depends on it."""
+        return {} if self.fsync else {"writeback_seed": seed}
 
 
 class ServerSettings(DiskSettings, frozen=True):

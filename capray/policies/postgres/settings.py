@@ -51,7 +51,11 @@ class PostgresSettings(ServerSettings, frozen=True):
         "synchronous": ("false", "true"),
         "promotion": ("automatic",),
     }
-    former_defaults: ClassVar = {1: {"rejoin": "rewind"}, 2: {"standbys": ()}}
+    former_defaults: ClassVar = {
+        **ServerSettings.former_defaults,
+        1: {"rejoin": "rewind"},
+        2: {"standbys": ()},
+    }
 
     synchronous: bool = False
     synchronous_standby_names: str = ""

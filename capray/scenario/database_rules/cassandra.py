@@ -38,6 +38,9 @@ RULES = (
         "strategy and endpoint_snitch are both simple",
     ),
     Rule[CassandraSettings](
+        "token_seed", lambda settings, _: settings.num_tokens == 1, "num_tokens is 1"
+    ),
+    Rule[CassandraSettings](
         "zones_as_racks", lambda _, scenario: not scenario.zones, "the cluster has no zones"
     ),
     Rule[CassandraSettings](

@@ -14,6 +14,7 @@ def _has_no_standby(settings: PostgresSettings, scenario: Scenario) -> bool:
 # These rules also apply to the servers that Patroni manages.
 SERVER_RULES = (
     TRANSACTION_RULE,
+    Rule[ServerSettings]("writeback_seed", lambda settings, _: settings.fsync, "fsync is on"),
     Rule[ServerSettings](
         "query_at max_standby_streaming_delay hot_standby_feedback",
         lambda settings, _: not settings.query_for_us,

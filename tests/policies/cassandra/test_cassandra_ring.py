@@ -45,10 +45,6 @@ def test_the_key_number_partitioner_assigns_keys_to_ranges_round_robin() -> None
     assert ring.owner("nothing", 5, "key_number") == 0
 
 
-def test_simple_strategy_takes_the_next_nodes_clockwise() -> None:
-    assert ring.simple_strategy(3, 5, 3) == (3, 4, 0)
-
-
 @given(
     st.integers(1, 4), st.integers(1, 3), st.integers(1, 3), st.integers(0, 40), st.integers(1, 30)
 )

@@ -44,6 +44,7 @@ from capray.addons.configs.table_of_faults.usual_faults import leader_word
 from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_count, format_duration, join_names
 from capray.errors import duration_us
+from capray.explaining.trial.placements import placements_of
 from capray.measures.readings import IN_SENTENCE, NODE_OUTAGE, Kind, mark_bound
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
@@ -450,10 +451,13 @@ def footnotes(table: FaultTable) -> list[str]:
 def _describe_cases(table: FaultTable) -> Iterator[str]:
     """Yield the sentences on the sites, the followers and the keys that were tried."""
     targets = list(dict.fromkeys(row.fault.site for row in table.rows if row.fault.site))
-    if any(row.other_trials and not row.fault.cases for row in table.rows):
+    if any(len(row.fault.variants) > 1 and not row.fault.cases for row in table.rows):
         targets.append(f"kind of {advice_of(table.scenario.policy).follower}")
     if targets:
         yield f"Each {join_names(targets)} is tried that often."
+    roles = {it.setting: it.role for it in placements_of(table.scenario)}
+    for name in dict.fromkeys(name for row in table.rows for name in row.fault.elected):
+        yield f"A fault also strikes the {roles[name]} if that is worse."
     keys = max((case.keys for row in table.rows for case in row.fault.cases), default=1)
     if keys > 1:
         yield (
@@ -582,6 +586,7 @@ def _row_as_json(row: FaultRow, config: ClusterConfig) -> dict[str, Any]:
             for name in MEASURED_BY
             if (doubt := why_cell_is_unconfirmed(row, config, name))
         },
+        "elected": dict(row.fault.elected),
         "case": row.fault.case
         and {"keys": row.fault.case.keys, "settings": dict(row.fault.case.settings)},
     }

@@ -16,7 +16,11 @@ from capray.addons.configs.table_of_faults.fault_length import (
     shows_service,
 )
 from capray.addons.configs.table_of_faults.usual_faults import MINORITY, UsualFault
-from capray.addons.configs.table_of_faults.worst_cases import EXAMINED_KEYS
+from capray.addons.configs.table_of_faults.worst_cases import (
+    EXAMINED_KEYS,
+    move_elected_roles,
+    without_chance,
+)
 from capray.common.plain_data import Raw
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at, promotions
@@ -343,13 +347,15 @@ class FaultRunner(NamedTuple):
         if fault and fault.case:
             raw["workload"] = self._workload_with_keys(fault.case.keys)
             raw["settings"] |= fault.case.settings
+        if fault:
+            raw["settings"] |= fault.elected
         if fault and fault.fields:
             raw = {name: raw[name] for name in raw if name != "duration"} | dict(fault.fields)
         if fault and fault.requests:
             raw["requests"] = [*raw.get("requests", ()), *fault.requests]
         with warnings.catch_warnings():  # Files set many keys that these trials do not exercise.
             warnings.simplefilter("ignore", InputWarning)
-            scenario = from_dict(raw | {"faults": [fault.fault] if fault else []})
+            scenario = without_chance(from_dict(raw | {"faults": [fault.fault] if fault else []}))
             if not (fault and self.has_fixed_length and scenario.runs_until_settled):
                 return scenario
             steps = len(fault.fault["nodes"]) if fault.is_rolling_restart else 0
@@ -377,7 +383,7 @@ class FaultRunner(NamedTuple):
 
         Raises TrialsFailed if a trial raises an error.
         """
-        parts = [_split_row(row, seeds) for row, _, seeds in wanted]
+        parts = [self._split_row(*each) for each in wanted]
         places: list[tuple[int, FaultRow, int]] = []  # the row's index, its part and the seed
         jobs: list[tuple[int, Scenario, int]] = []
         for index, (row, settings, seeds) in enumerate(wanted):
@@ -399,13 +405,28 @@ class FaultRunner(NamedTuple):
             self.progress(stage, done, len(jobs))
         return list(map(_join_row, parts))
 
+    def _split_row(
+        self, row: FaultRow, settings: Settings, seeds: Sequence[int]
+    ) -> list[list[FaultRow]]:
+        """Return, for each length of a row's fault, a row without results for each role."""
+        return [
+            [
+                FaultRow(one, row.level, {seed: {} for seed in seeds})
+                for placed in fault.for_each_role()
+                for one in self._for_each_election(placed, settings, seeds[0])
+            ]
+            for fault in row.with_fault(elected={}).fault.for_each_length()
+        ]
 
-def _split_row(row: FaultRow, seeds: Sequence[int]) -> list[list[FaultRow]]:
-    """Return, for each length of a row's fault, a row without results for each role."""
-    return [
-        [FaultRow(one, row.level, {seed: {} for seed in seeds}) for one in fault.for_each_role()]
-        for fault in row.fault.for_each_length()
-    ]
+    def _for_each_election(
+        self, fault: UsualFault, settings: Settings, seed: int
+    ) -> list[UsualFault]:
+        """Return a fault, followed by the same fault with the elected roles on its nodes."""
+        # Real servers hold their own elections, and a rolling restart strikes every node.
+        if self.has_fixed_length or fault.is_rolling_restart:
+            return [fault]
+        elected = move_elected_roles(self.scenario(settings, fault), seed)
+        return [fault, fault._replace(elected=elected)] if elected else [fault]
 
 
 def _join_row(parts: Sequence[Sequence[FaultRow]]) -> FaultRow:

@@ -232,7 +232,9 @@ def find_unapplied_settings(scenario: Scenario, where: EngineConfig) -> Iterator
     """Yield the settings of `scenario` that its real servers cannot get, as the user named them."""
     supported = find_database(scenario.policy, where.databases).supported_settings
     for name in scenario.settings:
-        if field_name(scenario.policy_class.Settings, name) not in supported:
+        if field_name(
+            scenario.policy_class.Settings, name
+        ) not in supported and not scenario.is_pinned_to_default(name):
             yield name
 
 

@@ -62,6 +62,7 @@ class UsualFault(NamedTuple):
         site: The kind of site that the fault strikes, such as "zone", or "".
         cases: The placements that are tried in addition to `variants`.
         case: The one of the `cases` that `fault` describes, if any.
+        elected: The settings that move an elected role to a node that the fault strikes.
     """
 
     name: str
@@ -75,6 +76,7 @@ class UsualFault(NamedTuple):
     site: str = ""
     cases: tuple[FaultCase, ...] = ()
     case: FaultCase | None = None
+    elected: Mapping[str, int] = {}
 
     @property
     def family(self) -> str:

@@ -7,6 +7,7 @@ each way in which the fault can divide a key's replicas.
 
 The minority that holds the most replicas of one key is isolated too. Patroni chooses its
 synchronous standby regardless of zones, so one case loses that standby together with the primary.
+Likewise, each fault is also tried with Kafka's active controller among the nodes that it strikes.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.addons.configs.advice import advice_of
+from capray.explaining.trial.placements import placements_of
 from capray.record.record import FaultWindow
 from capray.replica import SECOND
 from capray.replica.sites import DATACENTER
@@ -79,6 +81,35 @@ def preview_faults(scenario: Scenario, seed: int) -> list[FaultWindow]:
     trial = Trial(idle, seed)
     trial.advance(min(last_us + SECOND, idle.end_us))
     return trial.build_record(trial.now).faults
+
+
+def without_chance(scenario: Scenario) -> Scenario:
+    """Return a scenario in which the seed selects no setting, so that all seeds have one placement.
+
+    The settings keep their fields' defaults, with which the kernel's writeback comes as late as it can.
+    """
+    defaults = scenario.settings_with_defaults
+    fixed = {name: getattr(defaults, name) for name in scenario.chance_settings}
+    return replace(scenario, settings=scenario.settings | fixed).resolved() if fixed else scenario
+
+
+def move_elected_roles(scenario: Scenario, seed: int) -> dict[str, int]:
+    """Return the settings that move each elected role to a node that the first fault strikes.
+
+    A role is left out if the fault strikes it already, or if the user has placed it.
+    """
+    roles = advice_of(scenario.policy).elected_roles(scenario.policy_settings, scenario.nodes)
+    open_roles = [name for name in roles if scenario.is_pinned_to_default(name)]
+    if not (open_roles and (faults := preview_faults(scenario, seed))):
+        return {}
+    struck = min(faults[0].groups, key=len, default=faults[0].nodes)
+    holders = {it.setting: it.nodes for it in placements_of(scenario)}
+    return {
+        name: candidates[0]
+        for name in open_roles
+        if (candidates := [node for node in roles[name] if node in struck])
+        and set(holders.get(name, struck)).isdisjoint(struck)
+    }
 
 
 def count_needed_keys(scenario: Scenario, faults: Sequence[FaultWindow]) -> int:

@@ -111,7 +111,7 @@ class Cassandra(Database):
         *("read_consistency", "write_consistency", "replication_factor", "read_repair"),
         *("speculative_retry", "hinted_handoff", "dynamic_snitch", "phi_convict_threshold"),
         *("num_tokens", "strategy", "racks", "zones_as_racks", "endpoint_snitch", "past_reads"),
-        *("fd_max_interval_us", "hint_timers_drift"),
+        *("fd_max_interval_us", "hint_timers_drift", "token_seed"),
         *(f"{name}_us" for name in DURATIONS),
     )
     last_write_wins = True
@@ -130,7 +130,7 @@ class Cassandra(Database):
     def files(self) -> dict[str, str]:
         settings = self.settings
         self._check_settings()
-        ring = build_token_ring(self.nodes, settings.num_tokens)
+        ring = build_token_ring(self.nodes, settings.num_tokens, settings.token_seed)
         tokens = [ring.tokens[place] for place in ring.ranges_of(self.node)]
         count = min(settings.seeds, self.nodes)
         seeds = ",".join(self.address(index * self.nodes // count) for index in range(count))

@@ -89,6 +89,9 @@ class KafkaAdvice(Advice):
         "reassign the existing topic partitions, which copies their data between the zones."
     )
 
+    def elected_roles(self, settings: KafkaSettings, nodes: int) -> dict[str, Sequence[int]]:
+        return {"active_controller": settings.voters(nodes)}
+
     def missing_racks(self, settings: KafkaSettings) -> Settings:
         return {} if settings.zones_as_racks else {"zones_as_racks": "true"}
 

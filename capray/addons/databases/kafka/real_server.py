@@ -83,6 +83,7 @@ class Kafka(LogDatabase):
         "brokers",
         "controllers",
         "broker_rack",
+        "placement_seed",
         "zones_as_racks",
         "controlled_shutdown_enable",
         *(f"{name}_us" for name in (*BROKER_DURATIONS, *CLIENT_DURATIONS)),

@@ -34,7 +34,7 @@ def find_role_doubts(
     `measure_trial` simulates a scenario with the record's seed, and returns the trial's metrics.
     """
     doubts: dict[str, str] = {}
-    for placement in placements_of(scenario) if constraints else ():
+    for placement in placements_of(scenario.for_seed(record.seed)) if constraints else ():
         for node in _distinct_alternatives(placement, record):
             settings = {**scenario.settings, placement.setting: node}
             clause = (
@@ -59,7 +59,7 @@ def find_key_doubts(
     load = scenario.workload
     if scenario.scripted or not (constraints and any(scenario.rates)):
         return {}
-    keys = count_needed_keys(scenario, record.faults)
+    keys = count_needed_keys(scenario.for_seed(record.seed), record.faults)
     if keys == 1 or keys <= load.keys <= sum(scenario.rates) / LEAST_RATE_PER_KEY:
         return {}
     speedup = ceil(LEAST_RATE_PER_KEY * keys / sum(scenario.rates))

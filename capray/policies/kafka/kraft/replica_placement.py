@@ -7,9 +7,10 @@ The source is StripedReplicaPlacer:
 - After as many topic partitions as there are brokers, the racks and their brokers are shuffled.
 - Brokers without a `broker.rack` form one rack.
 
-The real controller draws its starting points at random. The model uses the same draws in every
-trial, and starts with the first broker, so that this broker leads the first key. It also ignores
-whether a broker is fenced when a topic partition is created.
+The real controller draws its starting points at random. The model shuffles the first round too,
+because a broker's ID says nothing about its place in the network. With the seed -1, it starts with the
+first broker instead, so that a story knows which broker leads the first key. The model ignores whether
+a broker is fenced when a topic partition is created.
 """
 
 from collections import deque
@@ -21,7 +22,11 @@ from capray.replica import Stream
 
 @lru_cache(maxsize=256)
 def place_round(
-    brokers: tuple[int, ...], rack_of: tuple[str, ...], replication_factor: int, number: int
+    brokers: tuple[int, ...],
+    rack_of: tuple[str, ...],
+    replication_factor: int,
+    number: int,
+    seed: int = -1,
 ) -> tuple[tuple[int, ...], ...]:
     """Return the replicas of the topic partitions that are placed after `number` shuffles.
 
@@ -30,7 +35,7 @@ def place_round(
     >>> place_round((0, 1, 2), ("a", "b", "c"), 2, 0)
     ((0, 1), (1, 2), (2, 0))
     """
-    racks = _order_racks(brokers, rack_of, number)
+    racks = _order_racks(brokers, rack_of, number, seed)
     assignments = []
     for _ in brokers:
         candidates = (node for row in zip_longest(*racks) for node in row if node is not None)
@@ -45,7 +50,7 @@ def place_round(
 def place_round_without_racks(
     brokers: tuple[int, ...], replication_factor: int, number: int
 ) -> tuple[tuple[int, ...], ...]:
-    """Return one round of placements for brokers that are in zones but have no rack.
+    """Return one round of placements with the seed -1, for brokers in zones without racks.
 
     The controller treats such brokers as one rack. Even the first round is shuffled here, because
     the model's consecutive nodes are always in different zones, whereas real ones need not be.
@@ -56,16 +61,17 @@ def place_round_without_racks(
 
 
 def _order_racks(
-    brokers: tuple[int, ...], rack_of: tuple[str, ...], shuffles: int
+    brokers: tuple[int, ...], rack_of: tuple[str, ...], shuffles: int, seed: int
 ) -> deque[deque[int]]:
     """Return the brokers of each rack, in the order in which a round of placements uses them."""
-    stream = Stream(0, "replica placement", shuffles)
-    if shuffles:
+    stream = Stream(max(seed, 0), "replica placement", shuffles)
+    is_shuffled = shuffles > 0 or seed != -1
+    if is_shuffled:
         brokers = tuple(sorted(brokers, key=lambda _: stream.bits()))
     racks: dict[str, deque[int]] = {}
     for node in brokers:
         racks.setdefault(rack_of[node % len(rack_of)], deque()).append(node)
-    if shuffles:
+    if is_shuffled:
         return deque(sorted(racks.values(), key=lambda _: stream.bits()))
     for rack in islice(racks.values(), 1, None):
         rack.rotate(stream.below(len(rack)))
