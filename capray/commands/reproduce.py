@@ -24,7 +24,7 @@ from itertools import chain, groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import msgspec
+from msgspec.structs import replace
 
 from capray.commands.terminal.rerun_differences import print_differences
 from capray.common.import_guard import SOURCES
@@ -39,6 +39,7 @@ from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.running.trial_rows import rerun_row
+from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.migration.defaults import has_former_defaults
@@ -49,6 +50,7 @@ from capray.sweep.storage.migration.resuming import (
     with_length_like,
 )
 from capray.sweep.storage.rows import LazyRows, digest, sort_rows_by_key
+from capray.sweep.study_framework.installed_definitions import use_installed_definitions
 from capray.sweep.validity.corrections import (
     CURRENT_REVISIONS,
     describe_corrections,
@@ -73,7 +75,6 @@ from capray.user_files.changed_files import find_changed_files
 from capray.user_files.source_notes import temporary_results
 
 if TYPE_CHECKING:
-    from capray.addons.validation.pbs.study import BatchPlan
     from capray.commands.support.scripts.answer_check import AnswerChange
     from capray.reports.pages.stored_answer import ScriptAnswer
 
@@ -91,10 +92,13 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     Returns the exit code, which is 0 if the digest and all rows are equal and 1 otherwise.
     """
     manifest = _read_reproducible_manifest(directory, engine)
-    _warn_if_custom_code_changed(manifest, directory)
-    stored = Results(directory).ordered()
-    with rerun(manifest, directory, engine or engine_of_unlogged_trials(manifest), address) as rows:
-        return _report_rerun(directory, manifest, stored, rows, as_json)
+    engine = engine or engine_of_unlogged_trials(manifest)
+    with use_installed_definitions(manifest):
+        if not is_retired(manifest):
+            _warn_if_custom_code_changed(manifest, directory)
+        stored = Results(directory).ordered()
+        with rerun(manifest, directory, engine, address) as rows:
+            return _report_rerun(directory, manifest, stored, rows, as_json)
 
 
 def check_stored_sweep(
@@ -149,18 +153,6 @@ def _check_answer(
     return find_answer_change(stored, compute_answer(results))
 
 
-def check_stored_batches(
-    study: BatchPlan, directory: Path, where: EngineConfig, as_json: bool, fresh: bool
-) -> int:
-    """Check the results of a PBS study as `check_stored_sweep` checks those of a sweep."""
-    manifest, stored = _read_results_to_check(directory, where.engine, fresh)
-    spec = json.loads(msgspec.json.encode(study))
-    if changed := [name for name in spec if spec[name] != manifest["spec"].get(name)]:
-        return _report_spec_change(directory, f"they differ in {', '.join(changed)}", as_json)
-    with rerun(manifest, directory, where.engine, where.address) as rows:
-        return _report_rerun(directory, manifest, stored, rows, as_json)
-
-
 def _read_results_to_check(directory: Path, engine: str, fresh: bool) -> tuple[Manifest, LazyRows]:
     """Return the manifest and the rows for `--check`. Raises InputError if they are incomplete."""
     if fresh:
@@ -202,6 +194,11 @@ def _read_reproducible_manifest(directory: Path, engine: str) -> Manifest:
     if engine == "real":
         accepts = "a simulated engine, because real results are compared with `capray compare`"
         raise invalid_value("engine", engine, accepts)
+    if manifest["kind"] != "sweep" and is_retired(manifest):
+        raise InputError(
+            f"directory: {directory} holds a kind of results that this version cannot rerun; "
+            f"install capray {manifest.get('version')} to reproduce them"
+        )
     if not manifest.get("digest"):
         accepts = "a complete results directory; this sweep has not finished, so resume it first"
         raise invalid_value("directory", str(directory), accepts)
@@ -226,7 +223,10 @@ def _report_rerun(
         revisions_of(manifest).metrics,
         has_custom_metrics(manifest["spec"]),
     )
-    differences = list(row_differences(stored, rows, revision, has_user_metrics))
+    only_records = is_retired(manifest)
+    compared = (map(_select_record, side) if only_records else side for side in (stored, rows))
+    old_rows, new_rows = compared
+    differences = list(row_differences(old_rows, new_rows, revision, has_user_metrics))
     stored_digest = digest_of_file(stored.path)
     # Equal rows have the stored digest by its own rules, whatever columns the rerun adds.
     new_digest = digest(rows) if differences else stored_digest
@@ -235,7 +235,12 @@ def _report_rerun(
     if is_intact and _differ_only_in_last_digits(manifest, differences):
         note_last_digits(difference["column"] for difference in differences)
         is_equal = True
-    if is_equal:
+    if only_records:
+        print_note(
+            f"This version lacks the metrics of the study {manifest['spec']['study']}, so only the "
+            "digests of the trials' records are compared."
+        )
+    elif is_equal:
         _note_new_columns(stored, rows)
     corrections = _find_corrections(manifest, stored, differences, may_be_longer)
     answer_change = check_answer() if is_equal else None
@@ -261,15 +266,23 @@ def _report_rerun(
     elif is_equal:
         subject = "the trial was" if len(rows) == 1 else f"all {len(rows)} trials were"
         how = "apart from last digits, stored" if differences else "exactly,"
+        how = "with the same records, stored" if only_records else how
         print(f"{directory}: equal: {subject} reproduced {how} digest {manifest['digest']}")
     else:
         reason = _describe_mismatch(manifest["digest"], stored_digest, new_digest)
+        if only_records and is_intact:
+            reason = "some trials have other records"
         print(f"{directory}: DIFFERS: {reason}")
         print_differences(differences, chain(stored, rows))
         _print_corrections(corrections, manifest)
     if answer_change and not as_json:
         print(answer_change.text)
     return 0 if is_equal else 1
+
+
+def _select_record(row: Row) -> Row:
+    """Return a row with only its key and the digest of its record."""
+    return {"key": row["key"], "record": row.get("record")}
 
 
 def _note_new_columns(stored: Iterable[Row], rows: Iterable[Row]) -> None:
@@ -374,13 +387,11 @@ def rerun(
         from capray.sweep.storage.import_runs import remeasure_runs
 
         yield remeasure_runs(manifest, directory)
-    elif manifest["kind"] == "pbs":
-        from capray.addons.validation.pbs.study import rerun as rerun_batches
-
-        yield sort_rows_by_key(rerun_batches(manifest, engine, address))
     else:
         where = EngineConfig(engine=engine, address=address)
         sweep = sweep_from_manifest(manifest)
+        if is_retired(manifest):
+            sweep = replace(sweep, study="")
         with _run_in_temporary_directory(sweep, where) as rows:
             second = select_rows_of_second_spellings(sweep, Results(directory).ordered())
             repeated = [rerun_row(sweep, row) for row in second]

@@ -19,8 +19,6 @@ class AddonHook(Enum):
     STORY_SECTION = "capray.addons.play.report_sections:build_story_section"
     WHY_SECTION = "capray.addons.why.report_section:render_why_section"
     PROMISES_LINEARIZABILITY = "capray.addons.guarantees.promised:promises_linearizability"
-    PBS_FIGURES = "capray.addons.validation.pbs.page:figures"
-    PBS_REPORT = "capray.addons.validation.pbs.page:draw"
 
     def load(self) -> Any:
         """Import the add-on, and return its function or class."""

@@ -13,7 +13,7 @@ from pathlib import Path
 from capray.common.atomic_write import clear_links
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.errors import unknown_name
+from capray.errors import print_note, unknown_name
 from capray.reports.pages.figure_html import figure_as_html, split_off_title
 from capray.reports.pages.html import HtmlPage, Section, collapsible_section, join_sections
 from capray.reports.pages.page_commands import split_recorded_command
@@ -25,6 +25,7 @@ from capray.summaries.points.plot_series import deadline_of
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.page_content import Page, Part
 from capray.sweep.study_framework.study import (
+    PAGE_WITHOUT_CODE,
     StudyResults,
     read_study_results,
 )
@@ -140,6 +141,24 @@ def draw(directory: str | Path) -> Path:
     Raise InputError if the directory has no finished trial.
     """
     return write_study_report(read_study_results(directory), Path(directory))
+
+
+def keep_report_of_retired_study(directory: Path, manifest: Manifest, rows: Sequence[Row]) -> Path:
+    """Return the stored report of a study that this version no longer has.
+
+    That page has the study's answers, which no code can compute again. Only a directory without a
+    report gets a new one, which lists the trials.
+    """
+    path = directory / "report.html"
+    if path.is_file():
+        version = manifest.get("version", "")
+        print_note(
+            f"The stored report is kept, because only capray {version} has its study's code."
+        )
+        return path
+    question = f"The trials of {manifest['name']}"
+    write_study(clear_links(directory, path.name), manifest, rows, question, PAGE_WITHOUT_CODE)
+    return path
 
 
 def write_study_report(studied: StudyResults, directory: Path, single: Section | str = "") -> Path:

@@ -60,6 +60,7 @@ from capray.sweep.comparison.point_matching import (
     match_points,
     place_of,
 )
+from capray.sweep.comparison.retired_columns import find_retired_columns
 from capray.sweep.comparison.spec_differences import (
     describe_spec_differences,
     find_spec_differences,
@@ -125,6 +126,10 @@ NOTEBOOK_COLUMNS = (
     "verdict",
 )
 PROVABLE_LOSSES = "lost_writes_provable"
+LACKS_STANDARD_ROWS = (
+    "the trials are not the same, and an earlier study stored one result without the standard "
+    "metrics. Run that script again to get them"
+)
 INCOMPLETE = "the second result is incomplete, because trials failed or it was interrupted"
 CORRECTION_CLAUSE = "a correction in capray may explain the change"
 
@@ -449,7 +454,8 @@ def compare_loaded_results(
 ) -> Comparison:
     """Compare two results that have been read. `compare_results` describes the arguments."""
     manifests = first.manifest, second.manifest
-    a, b = first.rows, second.rows
+    retired = find_retired_columns(manifests, (first.rows, second.rows))
+    a, b = map(retired.leave_out, (first.rows, second.rows))
     named, limits = resolve_metric_column_names(a, b, metrics, limits)
     custom = {name for side in manifests for name in side.get("custom_columns", ())}
     wanted = list(
@@ -458,13 +464,17 @@ def compare_loaded_results(
     # Real servers are not deterministic, so two trials with the same seed do not form a pair.
     is_paired = not any(side["kind"] == "recorded" or is_real(side) for side in manifests)
     revision = min(side.get(METRICS_REVISION, 0) for side in manifests)
-    trials = compare_paired_trials(a, b, pairs, revision)
+    trials = compare_paired_trials(
+        retired.select_for_pairing(a), retired.select_for_pairing(b), pairs, revision
+    )
     if PROVABLE_LOSSES in wanted and PROVABLE_LOSSES not in (*named, *limits.own):
         a = without_needless_provable_losses(a, b, pairs)
     stand_ins = [] if named else _list_stand_ins(wanted)
     table = compare_rows(a, b, [*wanted, *stand_ins], limits, pairs, is_paired, stand_ins)
     unchecked = [] if table else _describe_lack_of_evidence((a, b), wanted)
-    if not table and not unchecked:
+    if retired.lacks_standard_rows:
+        unchecked += [LACKS_STANDARD_ROWS] if trials.differing or not trials.total else []
+    elif not table and not unchecked:
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
     corrections = mark_corrected_values(table, manifests, (a, b), pairs)

@@ -162,8 +162,19 @@ def extract_definitions_from_main_script(names: Iterable[str]) -> dict[str, str]
 
     Returns that file and the user modules that it imports, by file name.
     """
+    names = list(names)
+    text = extract_definitions(read_main_script(), names) if names else ""
+    sources = {MAIN_FILE: text} if text else {}
+    for name in set(iter_imported_module_names(text, "")) & sys.modules.keys():
+        if is_user_module(sys.modules[name]):
+            sources.update(read_module_and_local_import_sources(sys.modules[name]))
+    return dict(sorted(sources.items()))
+
+
+def extract_definitions(texts: Iterable[str], names: Iterable[str]) -> str:
+    """Return the statements that define `names` in a script or in a notebook's cells, or ""."""
     pending = {name.partition(".")[0] for name in names}
-    statements = top_level_statements_of_main_script() if pending else []
+    statements = _list_top_level_statements(texts)
     chosen = {i for i, statement in enumerate(statements) if "*" in statement.binds}
     resolved = set[str]()
     while pending:
@@ -178,17 +189,17 @@ def extract_definitions_from_main_script(names: Iterable[str]) -> dict[str, str]
                     break
     order = sorted(chosen, key=lambda i: ("from __future__" not in statements[i].text, i))
     text = "\n\n".join(statements[i].text for i in order)
-    sources = {MAIN_FILE: text + "\n"} if text else {}
-    for name in set(iter_imported_module_names(text, "")) & sys.modules.keys():
-        if is_user_module(sys.modules[name]):
-            sources.update(read_module_and_local_import_sources(sys.modules[name]))
-    return dict(sorted(sources.items()))
+    return text and text + "\n"
 
 
 def top_level_statements_of_main_script() -> list[Statement]:
     """Return the top-level statements of the running script or of the notebook's cells."""
+    return _list_top_level_statements(read_main_script())
+
+
+def _list_top_level_statements(texts: Iterable[str]) -> list[Statement]:
     statements = []
-    for text in read_main_script():
+    for text in texts:
         try:
             statements += [
                 _build_statement_from_ast_node(text.split("\n"), node)

@@ -27,8 +27,6 @@ from inspect import getmembers, ismethod
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capray.addons.validation.pbs import page as pbs
-from capray.addons.validation.pbs.study import answers_of
 from capray.commands.experiment import MAIN
 from capray.common.theme import format_count
 from capray.errors import InputError
@@ -149,7 +147,7 @@ class StoredResult(NamedTuple):
     @property
     def has_own_figure(self) -> bool:
         """Whether a study draws the plot. Otherwise the plot is the curves figure."""
-        return bool(self.manifest["spec"].get("study")) or self.manifest["kind"] == "pbs"
+        return bool(self.manifest["spec"].get("study"))
 
     @property
     def is_small(self) -> bool:
@@ -311,11 +309,7 @@ def _definitions(result: StoredResult) -> Mapping[str, Any]:
 def compute_answer(result: StoredResult) -> str:
     """Return the finding of a result as plain text, computed from its trials."""
     results = Results(result.path)
-    if result.manifest["kind"] == "pbs":
-        pools, published = pbs.load_pools_and_published(results)
-        answers = [answer for pool in pools for answer in answers_of(pool, published)]
-        text = pbs.describe_immediate_reads(answers)
-    elif result.has_own_figure:
+    if result.has_own_figure:
         text = read_study_results(result.path).page.answer.partition("<br>")[0]
     elif (answer := _definitions(result).get("answer")) and (text := answer(results)):
         return " ".join(text.split())
@@ -352,11 +346,8 @@ def draw_plot(result: StoredResult) -> None:
             svg = draw_curves_svg(curves)
         _overwrite(plot, f"{svg}\n{result.stamp}")
         return
-    if result.manifest["kind"] == "pbs":
-        figure = next(iter(pbs.figures(results).values()))
-    else:
-        page = read_study_results(result.path).page
-        figure = page.figures[main_figure_name(page)]
+    page = read_study_results(result.path).page
+    figure = page.figures[main_figure_name(page)]
     if problem := write_pictures({plot: figure}, write=_overwrite):
         raise InputError(f"{result.path.name}/{problem}")
     svg = plot.read_text(encoding="utf-8")

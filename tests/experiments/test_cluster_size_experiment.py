@@ -4,7 +4,6 @@ import runpy
 import sys
 from pathlib import Path
 from statistics import mean
-from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -15,7 +14,6 @@ from capray.addons.builtin_studies.cluster_size.scenarios import is_comparable
 from capray.addons.real_servers.comparison import ComparedMetric, compared_metric_as_json
 from capray.addons.validation.differential.partition_sides import (
     COLUMNS,
-    agrees,
     tabulate_sides,
     with_groups_of,
 )
@@ -176,22 +174,6 @@ def test_a_real_trial_agrees_only_if_both_sides_do_on_an_idle_machine(is_outside
     comparison = list(map(compared_metric_as_json, metrics))
     line = {"label": "a", "nodes": 9, "machine_busy": is_busy, "comparison": comparison}
     assert tabulate_sides([line])[1] == ("a", "9", "50%", "40% to 60%", "20%", "0%", verdict)
-
-
-def test_the_script_fails_if_nothing_of_a_real_trial_could_be_compared(
-    monkeypatch, tmp_path, capsys
-):
-    agreeing = next(filter(agrees, read_judged_schedules(REAL.path)))
-    lines = [agreeing]
-    compare = SCRIPT["compare_real_trials"]
-    monkeypatch.setitem(compare.__globals__, "compare_sides", lambda _: lines)
-    results = SimpleNamespace(path=tmp_path)
-    compare(results)
-    lines.append({**agreeing, "comparison": []})
-    with pytest.raises(SystemExit, match="Only 1 of 2 real trials agree"):
-        compare(results)
-    assert "unknown" in capsys.readouterr().out
-    assert read_judged_schedules(tmp_path) == lines
 
 
 def test_the_closed_form_is_a_dotted_line_in_each_of_cassandras_panels():

@@ -12,12 +12,10 @@ import sys
 from pathlib import Path
 from types import ModuleType
 
-import msgspec
 import pytest
 from generators.experiments_index import TO_COPY, fixed_axes
 
-from capray.commands import differential, execute_sweep, pbs_staleness
-from capray.commands.support.scripts.script_parser import SCALES
+from capray.commands import differential, execute_sweep
 from capray.errors import duration_us
 from capray.experiments.validation.real_servers import pad_partition_duration
 from capray.sweep.grid import build_trial_scenario, points
@@ -29,8 +27,8 @@ from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
 
 pytestmark = pytest.mark.extended
 ROOT = Path(__file__).parents[2]
-each_script = pytest.mark.parametrize("name", sorted(scripts()))
-NEEDED_OPTIONS = {"pbs_staleness": ["--fit=wan"]}  # The paper's own setups have fixed sizes.
+# pbs_staleness.py runs no sweep, and has tests of its own.
+each_script = pytest.mark.parametrize("name", sorted(scripts().keys() - {"pbs_staleness"}))
 
 
 class Planned(BaseException):
@@ -53,9 +51,6 @@ def start(name, monkeypatch, tmp_path, capsys):
     for report in ("sweep_and_report", "_sweep_and_report_as_study"):
         monkeypatch.setattr(execute_sweep, report, lambda asked, path: stop(asked.sweep, path))
     monkeypatch.setattr(differential, "run_sweep", stop)
-    monkeypatch.setattr(
-        pbs_staleness, "run_study", lambda study, _, directory, *__: stop(study, directory)
-    )
 
     def run(*words):
         monkeypatch.setattr(sys, "argv", [name, *words])
@@ -82,7 +77,7 @@ def plan(name, start):
 
     def run(axis="", value=""):
         words = [f"--{axis}", value] if axis else []
-        planned, error = start(*NEEDED_OPTIONS.get(name, ()), *words)
+        planned, error = start(*words)
         if reason := fixed_axes(name).get(axis):
             assert planned is None
             assert error == f"{name}.py: {axis}: {value!r} is not accepted, because {reason}\n"
@@ -104,10 +99,7 @@ def scenarios_of(sweep):
 def test_nodes_sets_the_size_of_every_trial(name, plan):
     if planned := plan("nodes", "7"):
         sweep, directory = planned
-        if name == "pbs_staleness":
-            assert {setup.n for setup in sweep.setups} == {7}
-        else:
-            assert {scenario.nodes for scenario in scenarios_of(sweep)} == {7}
+        assert {scenario.nodes for scenario in scenarios_of(sweep)} == {7}
         assert directory != plan()[1]
 
 
@@ -191,7 +183,7 @@ def documented_commands(name):
     commands = re.findall(rf"(?m)^ +python experiments/(?:validation/)?{name}\.py(.*)$", text)
     assert commands
     study = getattr(script, "STUDY", None)
-    own_parsers = {"differential": ["default"], "pbs_staleness": SCALES}
+    own_parsers = {"differential": ["default"]}
     scales = study.seeds if study else own_parsers.get(name, ["ci", "default"])
     commands += ["" if scale == "default" else f"--scale {scale}" for scale in scales]
     return dict.fromkeys(tuple(shlex.split(command)) for command in commands)
@@ -209,13 +201,10 @@ def test_no_documented_command_is_refused_or_rewrites_tracked_results(
         if not directory.exists():
             continue
         stored = Results(directory).manifest()
-        spec = msgspec.to_builtins(sweep)
-        if name != "pbs_staleness":
-            engine = "real" if "real" in words else "local"
-            manifest = build_sweep_manifest(sweep, engine, "")
-            assert describe_why_sweep_cannot_resume(directory, manifest) == "", words
-            assert manifest.get("sources", {}).keys() == stored.get("sources", {}).keys()
-            spec = manifest["spec"]
+        manifest = build_sweep_manifest(sweep, "real" if "real" in words else "local", "")
+        assert describe_why_sweep_cannot_resume(directory, manifest) == "", words
+        assert manifest.get("sources", {}).keys() == stored.get("sources", {}).keys()
+        spec = manifest["spec"]
         # Any difference, even in a display name, makes the script rewrite the manifest.
         assert describe_first_difference(stored["spec"], json.loads(json.dumps(spec)), "") == "", (
             words

@@ -106,7 +106,7 @@ def test_the_main_script_runs_the_sweep_of_the_sweep_command(options, scale, see
         )
 
     monkeypatch.setattr(execute_sweep, "sweep_and_report", compare)
-    with pytest.raises(SystemExit, match="True on mixed"):
+    with pytest.raises(SystemExit, match="True on tasks"):
         run_script(monkeypatch, "partition_sweep", *options.split(), "--out", "unused")
 
 
@@ -155,20 +155,6 @@ def test_a_plain_script_has_the_engine_options_and_keeps_its_directory(monkeypat
         run_script(monkeypatch, "cassandra_repair", "--seeds=7", "--fleets=2", "--placement=spread")
     with pytest.raises(SystemExit, match="^2$"):
         run_script(monkeypatch, "cassandra_repair", "--scale=full")
-
-
-def test_the_pbs_script_checks_its_results_and_warns_of_idle_options(monkeypatch, tmp_path, capsys):
-    def exit_code(*options: str) -> object:
-        usual = ("--fit=wan", "--samples=20", "--engine=local", f"--out={tmp_path}")
-        with pytest.raises(SystemExit) as ended:
-            run_script(monkeypatch, "pbs_staleness", *usual, *options)
-        return ended.value.code or 0
-
-    assert exit_code("--check") == 2
-    assert exit_code("--fleets=3", "--max-seeds=4") == 0
-    assert capsys.readouterr().err.count("has no effect") == 2
-    assert exit_code("--check") == 0
-    assert exit_code("--check", "--samples=30") == 1
 
 
 def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_repair():

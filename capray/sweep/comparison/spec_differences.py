@@ -273,6 +273,7 @@ def describe_spec_differences(
     ['after (1min and 20s)']
     """
     return [
-        f"{path} ({in_first} and {in_second})" + (f" for {label}" if label else "")
+        f"{path} ({in_first or 'none'} and {in_second or 'none'})"
+        + (f" for {label}" if label else "")
         for path, in_first, in_second, label in find_spec_differences(first, second, pairs)
     ]

@@ -5,14 +5,19 @@ The tolerance here, of a few thousand samples: what the 99.9 % interval cannot t
 published value and its range.
 """
 
+import csv
+import json
 import math
 import os
 import re
+import shutil
 from itertools import combinations
+from pathlib import Path
 
 import msgspec
 import pytest
 import scipy
+from support.command_line import run_cli
 
 from capray.addons.validation.pbs import study as script
 from capray.addons.validation.pbs.batch import Batch, batch_row
@@ -28,7 +33,7 @@ from capray.addons.validation.pbs.latency_histogram import (
     latency_bucket,
     quantile,
 )
-from capray.addons.validation.pbs.page import describe_immediate_reads, draw
+from capray.addons.validation.pbs.page import describe_immediate_reads
 from capray.addons.validation.pbs.study import (
     BatchPlan,
     Job,
@@ -37,15 +42,10 @@ from capray.addons.validation.pbs.study import (
     _sure,
     answers_of,
     pool_batches,
-    run_study,
 )
-from capray.commands.reproduce import reproduce_directory
 from capray.commands.support.scripts.script_parser import ScriptParser
 from capray.errors import InputError
-from capray.reports.results_directory import write_report as draw_any
 from capray.simulation.trial import Trial
-from capray.sweep.compare import compare_rows
-from capray.sweep.running.progress import ProgressObserver
 
 pytestmark = pytest.mark.extended
 
@@ -257,7 +257,7 @@ def test_batches_are_deterministic_and_split_the_samples_evenly():
     )
 
 
-# ---- the results directory -----------------------------------------------------------------------
+# ---- the script ----------------------------------------------------------------------------------
 
 
 def small(samples: int = 40) -> tuple[BatchPlan, list[PublishedValue]]:
@@ -268,35 +268,41 @@ def small(samples: int = 40) -> tuple[BatchPlan, list[PublishedValue]]:
     ), anchors
 
 
-def test_a_killed_study_resumes_and_can_be_reproduced_compared_and_rendered(tmp_path, capsys):
-    study, anchors = small()
-    whole, rows = run_study(study, anchors, tmp_path / "whole", "local")
+SMALL = ("experiment", "pbs_staleness", "--fit=wan", "--samples=20", "--engine=local")
 
-    class Killed(Exception):
-        pass
 
-    class Kill(ProgressObserver):
-        def show(self, progress):
-            if progress.done >= 3:
-                raise Killed
+def test_the_script_writes_the_same_table_and_its_figures_each_time(monkeypatch, capsys, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    code, out, err = run_cli(monkeypatch, capsys, *SMALL, "--json", "--max-seeds=4")
+    assert code == 0
+    assert "--max-seeds has no effect" in err
+    [directory] = Path("results").iterdir()
+    assert sorted(path.name for path in directory.iterdir()) == ["plot.html", "table.csv"]
+    table = (directory / "table.csv").read_text()
+    printed = [json.loads(line)["simulated"] for line in out.splitlines()]
+    assert [float(line["simulated"]) for line in csv.DictReader(table.splitlines())] == printed
+    assert (directory / "plot.html").read_text().count("data-figure='") == 3
+    run_cli(monkeypatch, capsys, *SMALL, "--out=again")
+    assert Path("again/table.csv").read_text() == table
+    run_cli(monkeypatch, capsys, *SMALL, "--nodes=4")
+    assert len(list(Path("results").iterdir())) == 2
 
-    with pytest.raises(Killed):
-        run_study(study, anchors, tmp_path / "cut", "local", observer=Kill())
-    again, _ = run_study(study, anchors, tmp_path / "cut", "local")
-    assert again == whole and len(rows) == 4
-    assert reproduce_directory(tmp_path / "whole", "local", None, True) == 0
-    assert not any(
-        line["told_apart"] for line in compare_rows(rows, rows, ["p_fresh_0", "read_p99_us"], 0)
-    )
-    assert (
-        draw_any(tmp_path / "whole")
-        == draw(tmp_path / "whole")
-        == tmp_path / "whole" / "report.html"
-    )
-    page = (tmp_path / "whole" / "report.html").read_text()
-    assert "http://" not in page.split("<script>")[0] and "p fresh t" in page
-    with pytest.raises(InputError, match="samples"):
-        run_study(small(60)[0], anchors, tmp_path / "whole", "local")
+
+@pytest.mark.parametrize(
+    ("option", "reason"),
+    [
+        ("--check", "stores no trials"),
+        ("--policy=etcd", "partial quorums"),
+        ("--durations=5s", "no partition"),
+        ("--out=stored", "holds stored trials"),
+    ],
+)
+def test_the_script_refuses_what_it_cannot_do(option, reason, monkeypatch, capsys, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    shutil.copytree(Path(__file__).parents[2] / "data/retired_studies/pbs", "stored")
+    code, _, err = run_cli(monkeypatch, capsys, *SMALL, option)
+    assert code == 2
+    assert reason in err
 
 
 def test_batches_are_pooled_separately_for_each_configuration():

@@ -1,6 +1,6 @@
-"""The HTML report of the study of probabilistically bounded staleness (PBS).
+"""The answer and the figures of the study of probabilistically bounded staleness (PBS).
 
-The report plots the probability of a fresh read, the tail latencies and k-staleness, each beside
+The figures plot the probability of a fresh read, the tail latencies and k-staleness, each beside
 the published values. The axis of P(fresh) has one step per nine (0.9, 0.99, 0.999), because the
 interesting values are close to 1.
 """
@@ -13,21 +13,16 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import plotly.graph_objects as go
 
 from capray.addons.validation.pbs.cluster_setup import VERSIONS, miss_probability
 from capray.addons.validation.pbs.study import (
     LEAST_SAMPLES,
-    BatchPlan,
     PooledBatches,
     PublishedValue,
     SampledEstimate,
-    answers_of,
-    pool_batches,
 )
-from capray.common.atomic_write import clear_links
-from capray.errors import invalid_value
+from capray.common.atomic_write import replace_generated_file
 from capray.plotting.drawing.style import (
     FAINT,
     INK,
@@ -37,25 +32,18 @@ from capray.plotting.drawing.style import (
     legend_room,
 )
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
-from capray.reports.study_page import write_study
+from capray.reports.pages.figure_html import figure_as_html
+from capray.reports.pages.html import Section, figure_page_text
+from capray.reports.pages.plot_page import PLOT_PAGE
 from capray.summaries.curves.configuration_styles import LineStyle
 from capray.summaries.points.plot_series import SymlogScale
-from capray.sweep.results import Results
 from capray.sweep.study_framework.measured_vs_published import (
     PUBLICATION,
     Answer,
-    describe_agreement,
     group_by,
 )
-from capray.sweep.study_framework.page_content import Page
-from capray.sweep.study_framework.study import all_answers_section
 
 QUESTION = "How soon after a write does a read with partial quorums return it?"
-READING = """
-<p>The study reads from Cassandra with partial quorums at a time t after a write commits. The
-figures show the probability that such a read is fresh, and the latency of each quorum size. They
-compare both with the values that Bailis et al. published (VLDB 2012). The results come from
-{batches} batches and {messages:,} messages.</p>"""
 NINES = (0.0, 0.5, 0.9, 0.99, 0.999, 0.9999, 0.99999)
 TOP = 5.5  # The upper end of the axis, in nines.
 
@@ -298,34 +286,26 @@ def plot_k_staleness(pools: list[PooledBatches]) -> go.Figure | None:
     return figure.update_yaxes(title_text="P(within k versions)", range=[0, 1.04])
 
 
-def figures(results: Results) -> dict[str, go.Figure]:
-    """Return the figures of a PBS results directory by name."""
-    return _figures(*load_pools_and_published(results))
-
-
-def _figures(pools: list[PooledBatches], anchors: list[PublishedValue]) -> dict[str, go.Figure]:
+def write_figures(
+    directory: Path, pools: list[PooledBatches], anchors: list[PublishedValue]
+) -> Path:
+    """Write plot.html with each figure for which a setup has values, and return its path."""
     drawn = {
-        "curves": plot_freshness_curves(pools, anchors),
-        "latencies": plot_tail_latencies(pools, anchors),
-        "versions": plot_k_staleness(pools),
+        "curves": (plot_freshness_curves(pools, anchors), plot_freshness_curves(pools, anchors, 1)),
+        "latencies": (plot_tail_latencies(pools, anchors), None),
+        "versions": (plot_k_staleness(pools), None),
     }
-    return {name: figure for name, figure in drawn.items() if figure is not None}
+    parts: list[Section | str] = []
+    for name, (figure, narrow) in drawn.items():
+        if figure is not None:
+            title, body = figure_as_html(name, figure, narrow)
+            parts += [f"<h2>{html.escape(title)}</h2>", body]
+    path = directory / PLOT_PAGE
+    replace_generated_file(path, figure_page_text(QUESTION, *parts))
+    return path
 
 
-# ---- The report ----------------------------------------------------------------------------------
-def load_pools_and_published(results: Results) -> tuple[list[PooledBatches], list[PublishedValue]]:
-    """Return the pooled batches of each setup and the published values of a results directory.
-
-    Raise InputError if the directory has no finished batch.
-    """
-    manifest, rows = results.manifest(), results.rows()
-    if not rows:
-        accepts = "a results directory with at least one finished trial"
-        raise invalid_value("directory", str(results.path), accepts)
-    anchors = msgspec.convert(manifest.get("published", []), list[PublishedValue])
-    return pool_batches(rows, msgspec.convert(manifest["spec"], BatchPlan)), anchors
-
-
+# ---- The answer ----------------------------------------------------------------------------------
 def _describe_fit(fit: str) -> str:
     """Return a latency distribution in words, as HTML."""
     if fit.startswith("exp-"):
@@ -398,30 +378,3 @@ def tabulate_fresh_reads(answers: Sequence[Answer]) -> list[list[str]]:
         if later["t_ms"]
     ]
     return [heads, *lines] if lines else []
-
-
-def build_page(results: Results) -> Page:
-    """Build the report of a PBS results directory. Raise InputError if no batch has finished."""
-    pooled, anchors = load_pools_and_published(results)
-    answers = [answer for pool in pooled for answer in answers_of(pool, anchors)]
-    rows = results.rows()
-    return Page(
-        answer=describe_immediate_reads(answers) + describe_agreement(answers),
-        table=tabulate_fresh_reads(answers),
-        figures=_figures(pooled, anchors),
-        narrow={"curves": plot_freshness_curves(pooled, anchors, 1)},
-        parts=[all_answers_section(answers)],
-        reading=READING.format(batches=len(rows), messages=sum(row["messages"] for row in rows)),
-        trials=False,
-    )
-
-
-def draw(directory: Path, page: Page | None = None) -> Path:
-    """Write report.html into a PBS results directory and return its path.
-
-    `page` is the report if it was already built. Raise InputError if the directory has no finished batch.
-    """
-    results = Results(directory)
-    path = clear_links(results.path, "report.html")
-    write_study(path, results.manifest(), results.rows(), QUESTION, page or build_page(results))
-    return path

@@ -1,7 +1,7 @@
 """Plan, run and evaluate the study of probabilistically bounded staleness (PBS).
 
-This study has its own runner instead of a sweep, because a batch drives its trial directly
-(`batch.py`). The module chooses the setups, distributes their batches, pools the rows and compares
+This study is no sweep, because a batch drives its trial directly (`batch.py`), and it stores no
+trials. The module chooses the setups, distributes their batches, pools the rows and compares
 them with the published values.
 
 - The samples are independent, so intervals are computed over samples. Fractions use the Wilson
@@ -21,7 +21,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from math import comb
-from pathlib import Path
 from typing import Any, NamedTuple
 
 import msgspec
@@ -37,16 +36,9 @@ from capray.addons.validation.pbs.cluster_setup import (
 )
 from capray.addons.validation.pbs.latency_histogram import quantile
 from capray.common.plain_data import Row
-from capray.errors import duration_us, invalid_value, warn_input
-from capray.ray_actors.engines.engine import ENGINES
+from capray.errors import duration_us, invalid_value
 from capray.ray_actors.engines.ray_session import RaySession
-from capray.scenario.scenario import Scenario
-from capray.sweep.results_writer import ResultsWriter
-from capray.sweep.running.cluster_notes import report_cluster_use
-from capray.sweep.running.progress import SILENT, Progress, ProgressObserver
 from capray.sweep.stats import Z, binomial_tail_quantiles, round_significant, wilson_interval
-from capray.sweep.storage.manifest import Manifest, new_manifest
-from capray.sweep.storage.rows import sort_rows_by_key
 from capray.sweep.study_framework.measured_vs_published import (
     FORMULA,
     PUBLICATION,
@@ -54,10 +46,7 @@ from capray.sweep.study_framework.measured_vs_published import (
     group_by,
     intervals_overlap,
 )
-from capray.sweep.validity.provenance import build_provenance
-from capray.sweep.validity.verification import TrialRerunner
 
-KIND = "pbs"
 REPORTED = (("p50", 0.5), ("p99", 0.99), ("p999", 0.999))
 VERSIONS_BACK = (1, 2, 3, 5, 10)
 SURE_Z = 3.290526731491926  # The 99.95th percentile of the standard normal distribution.
@@ -72,11 +61,6 @@ class Job(NamedTuple):
     setup: Setup
     samples: int
     seed: int
-
-
-def key_of(job: Job) -> str:
-    """Return the key that identifies a batch's row."""
-    return f"{job.setup.label}|{scenario_of(job.setup).nodes}|0s|{job.seed:06d}"
 
 
 class BatchPlan(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -141,102 +125,17 @@ class PublishedValue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw
 
 
 # ---- Running -------------------------------------------------------------------------------------
-def engine_for_batches(requested: str) -> str:
-    """Return the engine that really runs the batches, and warn if it is not the requested one."""
-    if requested not in ("actors", "mixed"):
-        return requested
-    warn_input(f"--engine {requested} has no effect, because each batch runs in one Ray task")
-    return "tasks"
+def run_batches(study: BatchPlan, engine: str, address: str | None = None) -> Iterator[Row]:
+    """Run the study's batches, and yield each row as its batch finishes.
 
-
-def run_jobs(
-    jobs: Iterable[Job],
-    engine: str,
-    address: str | None = None,
-    *,
-    session: RaySession | None = None,
-) -> Iterator[Row]:
-    """Run the batches and yield each row as its batch finishes.
-
-    A batch always runs in one process, so every engine except `local` distributes batches as Ray
-    tasks, through `session` if there is one. Raise InputError for an unknown engine.
+    A batch always runs in one process, so every engine except `local` distributes the batches as
+    Ray tasks.
     """
-    if engine not in ENGINES:
-        raise invalid_value("engine", engine, "one of " + ", ".join(ENGINES))
     if engine == "local":
-        yield from (batch_row(*job) for job in jobs)
+        yield from (batch_row(*job) for job in study.jobs())
         return
-    with session or RaySession(address, False, None) as opened:
-        yield from opened.map_in_tasks(batch_row, jobs)
-
-
-class _BatchRerunner(TrialRerunner):
-    """Verifies stored batches on the chosen engine."""
-
-    def __init__(
-        self, jobs: dict[str, Job], engine: str, address: str | None, observer: ProgressObserver
-    ) -> None:
-        super().__init__(lambda row: batch_row(*jobs[row["key"]]))
-        self.jobs = jobs
-        self.engine = engine
-        self.address = address
-        self.observer = observer
-
-    def scenario_of(self, row: Row) -> Scenario:
-        if row["key"] not in self.jobs:
-            raise invalid_value("key", row["key"], "a batch of this study in trials.jsonl")
-        return scenario_of(self.jobs[row["key"]].setup)
-
-    def rerun(self, rows: Sequence[Row]) -> Iterator[Row]:
-        return run_jobs([self.jobs[row["key"]] for row in rows], self.engine, self.address)
-
-
-def run_study(
-    study: BatchPlan,
-    anchors: list[PublishedValue],
-    directory: Path,
-    engine: str,
-    address: str | None = None,
-    observer: ProgressObserver = SILENT,
-    command: str = "",
-    fresh: bool = False,
-) -> tuple[str, list[Row]]:
-    """Run the batches that `directory` does not have yet, and write the results table.
-
-    Each finished batch is saved at once. With `fresh`, all batches are run again. Return the digest
-    and the sorted rows.
-    """
-    study.validate()
-    engine = engine_for_batches(engine)
-    spec, published = msgspec.to_builtins(study), {"published": msgspec.to_builtins(anchors)}
-    manifest = new_manifest(
-        KIND, study.name, engine, command, spec, **published, **build_provenance(())
-    )
-    results, jobs = ResultsWriter(directory), {key_of(job): job for job in study.jobs()}
-    rerunner = _BatchRerunner(jobs, engine, address, observer)
-    session = RaySession(address, False, observer.show_status)
-    with (
-        results.writing(manifest, rerunner, fresh) as rows,
-        report_cluster_use(session, results.path, rows),
-    ):
-        done, messages = {row["key"] for row in rows}, 0
-        observer.show(Progress(len(rows), len(jobs), reused=len(done)))
-        left = [job for key, job in jobs.items() if key not in done]
-        is_current = not left and results.manifest().get("published") == published["published"]
-        if is_current and (digest := results.digest_if_complete(manifest, len(rows))):
-            return digest, sort_rows_by_key(rows)
-        for row in run_jobs(left, engine, session=session):
-            results.append(row)
-            rows.append(row)
-            messages += row["messages"]
-            observer.show(Progress(len(rows), len(jobs), messages, row, reused=len(done)))
-        results.sort_rows(results.index())
-        return results.finish(manifest), sort_rows_by_key(rows)
-
-
-def rerun(manifest: Manifest, engine: str, address: str | None) -> list[Row]:
-    """Rerun all batches of a PBS manifest and return their rows, for `capray reproduce`."""
-    return list(run_jobs(msgspec.convert(manifest["spec"], BatchPlan).jobs(), engine, address))
+    with RaySession(address, False, None) as session:
+        yield from session.map_in_tasks(batch_row, study.jobs())
 
 
 # ---- Pooling the batches -------------------------------------------------------------------------
@@ -326,13 +225,6 @@ def pool_batches(rows: Iterable[Row], study: BatchPlan | None = None) -> list[Po
         PooledBatches(group) for group in group_by(rows, lambda row: str(row["label"])).values()
     ]
     return sorted(pooled, key=lambda pool: place.get(pool.label, len(place)))
-
-
-def all_answers(
-    study: BatchPlan, rows: Iterable[Row], anchors: Iterable[PublishedValue]
-) -> list[Answer]:
-    """Return an answer for every metric of every setup, in the study's order."""
-    return [answer for pool in pool_batches(rows, study) for answer in answers_of(pool, anchors)]
 
 
 def answers_of(pool: PooledBatches, anchors: Iterable[PublishedValue]) -> Iterator[Answer]:
