@@ -19,6 +19,7 @@ class AddonHook(Enum):
     STORY_SECTION = "capray.addons.play.report_sections:build_story_section"
     WHY_SECTION = "capray.addons.why.report_section:render_why_section"
     PROMISES_LINEARIZABILITY = "capray.addons.guarantees.promised:promises_linearizability"
+    PROMISE_COLUMNS = "capray.addons.guarantees.promised:promise_columns"
 
     def load(self) -> Any:
         """Import the add-on, and return its function or class."""

@@ -33,7 +33,7 @@ from capray.record.stored_records import is_real, load_record
 from capray.reports.pages.custom_figures import load_custom_figures
 from capray.reports.pages.html import LESSON
 from capray.reports.pages.run_page import write_run
-from capray.reports.study_page import write_study_report
+from capray.reports.study_page import keep_report_of_retired_study, write_study_report
 from capray.scenario.scenario import Scenario
 from capray.summaries.curves.axes import arrange_trials
 from capray.summaries.points.default_point import default_size_and_duration
@@ -43,6 +43,7 @@ from capray.sweep.results import Results, repair_tables
 from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
 from capray.sweep.running.trial_replay import replay, scenario_of_row
 from capray.sweep.running.trial_rows import message_trace_window, simulate_with_trace
+from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, require_coordinate_columns, results_directory
 from capray.sweep.study_framework.measured_vs_published import as_csv
@@ -281,7 +282,7 @@ def _find_script_plot(results: Results, exported: Collection[str]) -> StoredPlot
         return None
     manifest = results.manifest()
     # The page of a study shows one of the figures of its report.
-    is_exported = exported and (manifest["spec"].get("study") or manifest["kind"] == "pbs")
+    is_exported = exported and (manifest["spec"].get("study") or is_retired(manifest))
     if not plot and not is_exported and (results.path / PLOT_PAGE).exists():
         warn_input(
             f"{omits}, because it is not stored for the current trials. Save it again with "
@@ -346,8 +347,7 @@ def _figures(
     """Return the figures of a results directory and their CSV tables, as two dictionaries by name.
 
     The standard figures of a sweep each have a table. A study has the single table `answers`.
-    Custom figures and the results of the PBS (probabilistically bounded staleness) study have no
-    table.
+    Custom figures and the results of a retired study have no table.
     """
     import plotly.graph_objects as go
 
@@ -359,12 +359,12 @@ def _figures(
         name.removesuffix(".figure.json"): go.Figure(json.loads(text))
         for name, text in load_custom_figures(results.path, manifest)
     }
+    if is_retired(manifest):
+        return custom, {}
     if manifest["spec"].get("study"):
         study = read_study_results(results.path)
         numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
         return {**custom, **study.page.figures}, numbers
-    if manifest["kind"] == "pbs":
-        return {**custom, **AddonHook.PBS_FIGURES.load()(results)}, {}
     rows = results.ordered().load(None)  # Unlike dictionaries, these rows remember their findings.
     drawn, numbers = build_print_figures(rows, manifest, round(width * POINT), x, by, curves)
     drawn, numbers = (
@@ -439,11 +439,11 @@ def write_report(
     repair_tables(results)
     if curves and not curves.varies:
         warn_input("the report has no curves for these metrics, because the trials vary no axis")
+    if is_retired(manifest):
+        return keep_report_of_retired_study(directory, manifest, list(results.ordered()))
     if manifest["spec"].get("study"):
         del rows  # A study reads the rows itself, as dictionaries.
         return draw_study(read_study_results(directory), directory)
-    if manifest["kind"] == "pbs":
-        return Path(AddonHook.PBS_REPORT.load()(directory))
     keep_lesson(directory)
     has_trials = manifest["kind"] in ("run", "sweep")
     shown = list(_chosen(manifest, rows, known, directory)) if has_trials else []

@@ -182,6 +182,7 @@ def scenario_of(setup: Setup) -> Scenario:
         "speculative_retry": "never",
         "dynamic_snitch": False,
         "partitioner": "key_number",
+        "strategy": "simple",  # The paper has N replicas in all, and not N in each data centre.
         "read_request_timeout_us": DEADLINE_US,
         "write_request_timeout_us": DEADLINE_US,
         "internode_timeout": False,
