@@ -17,6 +17,13 @@ if TYPE_CHECKING:
     from capray.policies.mysql.replica import MySql
 
 OVERDUE_US = 2_000_000  # How late a message may be on a healthy network, chosen for capray.
+# Such a member does nothing more, and the other members report the state of the group.
+GIVEN_UP = PendingWork(
+    "had given up joining the group",
+    "restart Group Replication on it once the group has a majority",
+    can_lose_writes=False,
+    can_cause_outage=False,
+)
 
 
 def find_pending_work(node: MySql) -> PendingWork | None:
@@ -28,7 +35,9 @@ def find_pending_work(node: MySql) -> PendingWork | None:
     if isinstance(server, GroupMember):
         view = server.channel.view
         work = _outside_group(server) if view is None else _inside_group(server, view)
-        return work and work._replace(can_lose_writes=not server.settings.syncs_each_commit)
+        if work is None or work is GIVEN_UP:
+            return work
+        return work._replace(can_lose_writes=not server.settings.syncs_each_commit)
     if not isinstance(server, ReplicatingServer):
         return None
     if server.operator.silent_us and server.settings.promote_after_us:
@@ -69,7 +78,7 @@ def _as_replica(server: ReplicatingServer) -> PendingWork | None:
     if receiver.state == STOPPED:
         what = f"had stopped trying to reach its source on node {server.source}"
         remedy = "run START REPLICA on it, or promote a replica if the source is gone"
-        return PendingWork(what, remedy, can_lose_writes=may_promote)
+        return PendingWork(what, remedy, can_lose_writes=may_promote, can_cause_outage=may_promote)
     heartbeat_at = receiver.heard_at + server.settings.replica_net_timeout_us // 2
     is_streaming = receiver.is_current and server.owner.elapsed <= heartbeat_at + OVERDUE_US
     if is_streaming and server.announced_epoch <= server.epoch:
@@ -88,8 +97,7 @@ def _outside_group(member: GroupMember) -> PendingWork:
         remedy = "bootstrap the group again on the server with the most transactions"
         return PendingWork("found no group, because all members had left it", remedy)
     if member.has_given_up:
-        remedy = "restart Group Replication on it once the group has a majority"
-        return PendingWork("had given up joining the group", remedy)
+        return GIVEN_UP
     return PendingWork("was still trying to rejoin the group")
 
 

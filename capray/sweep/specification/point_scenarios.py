@@ -6,12 +6,16 @@ partition are valid, so are all others, and their scenarios can be copied from t
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
-from capray.errors import InputError
+from capray.errors import InputError, warn_input
+from capray.scenario.contradictions import find_contradictions
+from capray.scenario.parse_settings import field_name, fields_of
 from capray.scenario.scenario import VALIDATED, Scenario
+from capray.scenario.unused_settings import NO_EFFECT
+from capray.scenario.workload import Workload
 from capray.sweep.grid import Point, Sweep, build_trial_scenario
 from capray.sweep.specification.point_key import identify_duration
 
@@ -23,12 +27,53 @@ SAME_AT_ANY_LENGTH = (
 
 
 def build_point_scenarios(sweep: Sweep, points: Sequence[Point], seed: int) -> list[Scenario]:
-    """Return what `build_trial_scenario` returns for each point, or raise its first InputError."""
+    """Return what `build_trial_scenario` returns for each point, or raise its first InputError.
+
+    The sweep's first seed runs at all points, so that call also notes the settings without an effect.
+    """
     try:
         built = _build_by_duration(sweep, points, seed)
     except InputError:  # An earlier point may be invalid too, and the error should name that one.
         built = {}
-    return [built.get(id(point)) or build_trial_scenario(sweep, point, seed) for point in points]
+    scenarios = [built.get(id(it)) or build_trial_scenario(sweep, it, seed) for it in points]
+    if seed == sweep.first_seed:
+        distinct = {
+            (id(point.variant), point.nodes, len(scenario.faults)): scenario
+            for point, scenario in zip(points, scenarios)
+        }
+        for note in _describe_settings_unused_in_all(distinct.values()):
+            warn_input(note)
+    return scenarios
+
+
+def _describe_settings_unused_in_all(scenarios: Collection[Scenario]) -> Iterator[str]:
+    """Yield a note for each setting that has no effect in any scenario that changes the setting."""
+    reasons: dict[str, dict[str, None]] = defaultdict(dict)
+    unused: list[set[str]] = []
+    for scenario in scenarios:
+        notes = [it.partition(NO_EFFECT) for it in find_contradictions(scenario) if NO_EFFECT in it]
+        unused.append({name for name, _, _ in notes})
+        for name, _, reason in notes:
+            reasons[name][reason] = None
+    for name, texts in reasons.items():
+        others = (scenario for scenario, names in zip(scenarios, unused) if name not in names)
+        if not any(_changes(scenario, name) for scenario in others):
+            yield f"{name}{NO_EFFECT}{', or because '.join(texts)}"
+
+
+def _changes(scenario: Scenario, name: str) -> bool:
+    """Return whether a scenario may have a value of its own for the subject of a note."""
+    table, _, field = name.partition(".")
+    if table == "workload":
+        fields = fields_of(Workload)
+        known = fields.get(field_name(Workload, field))
+        return known is None or getattr(scenario.workload, known.name) != known.default
+    if table in Scenario.__struct_fields__ and field:
+        return bool(getattr(scenario, table))
+    is_scenario_field = field_name(Scenario, name) in fields_of(Scenario)
+    return (
+        is_scenario_field or field_name(scenario.policy_class.Settings, name) in scenario.settings
+    )
 
 
 def _build_by_duration(sweep: Sweep, points: Sequence[Point], seed: int) -> dict[int, Scenario]:

@@ -50,7 +50,11 @@ def test_drain_waits_for_open_requests() -> None:
 
 
 def test_driver_lets_open_requests_finish_and_sends_new_ones_elsewhere() -> None:
-    more = {"clients": [{"rate": 100}], "link": "wan-3dc", "settings": {"num_tokens": 1}}
+    more = {
+        "clients": [{"rate": 100}],
+        "link": "wan-3dc",
+        "settings": {"num_tokens": 1, "strategy": "simple"},
+    }
     record = trial("3s", STOP, workload={"rate": 0}, **more)
     during = [op for op in record.history if 0.9 * S < op.invoke < 2 * S]
     assert {op.type for op in during} == {"ok"}

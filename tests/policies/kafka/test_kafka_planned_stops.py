@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from support.contention import contended
+from support.fixed_choices import FIXED_KAFKA
 
 from capray.measures.measure import measure
 from capray.record.record import Record
@@ -20,7 +21,10 @@ def run(duration: str, *faults: dict[str, Any], **settings: Any) -> tuple[Record
     fields |= {"quiet": "1s", "start_time": "100ms", "faults": list(faults)}
     fields |= {"nodes": settings.pop("nodes", 3)}
     trial = Trial(
-        contended({**fields, "settings": {"start": "1s", "start_jitter": "0s", **settings}}), 0
+        contended(
+            {**fields, "settings": {**FIXED_KAFKA, "start": "1s", "start_jitter": "0s", **settings}}
+        ),
+        0,
     )
     trial.advance(trial.scenario.end_us)
     return trial.build_record(), [node.replica for node in trial.nodes]
