@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from capray.addons.builtin_studies.cluster_size.report import tabulate_real_trials
+from capray.addons.validation.cluster_size import tabulate_real_trials
 from capray.addons.validation.differential import accuracy
 from capray.addons.validation.differential.limits import format_limits
 from capray.addons.validation.differential.predictions import read_judged_schedules

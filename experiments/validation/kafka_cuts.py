@@ -41,6 +41,8 @@ FEATURED = "leader_30"  # The fault with which the table and the plot begin, if 
 # wait, and of a consumer.
 WRITE_RATE, FLOW_RATE, POLL_RATE = 5.0, 200.0, 50.0
 PLACES = ("out", "min", "maj")  # A client is outside, beside the minority or beside the majority.
+# The faults name nodes by number, so no seed may select the controller or the topic's replicas.
+AS_MEASURED = {"active_controller": -1, "placement_seed": -1, "writeback_seed": -1}
 
 
 def options(parser: ArgumentParser) -> None:
@@ -89,7 +91,7 @@ def _variant(real: RealMeasurement) -> Variant:
     return Variant(
         label=real.name,
         policy="kafka",
-        settings={**event.settings, **setting.topic},
+        settings={**AS_MEASURED, **event.settings, **setting.topic},
         shape="none",
         base={"faults": faults, "clients": _clients(event, setting, real.ranges), "workload": load},
         about={"event": real.event, "setting": real.setting},

@@ -152,6 +152,7 @@ STUDY = Study(
     answers=lambda sweep, rows: answers(rows, CONFIGURATIONS),
     page=REPORT.page,
     seeds={"ci": 3, "default": 8, "full": 30},
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )
 
 if __name__ == "__main__":

@@ -121,6 +121,7 @@ STUDY = Study(
     page=REPORT.page,
     seeds={"ci": 1, "default": 10, "full": 50},
     columns=COLUMNS,
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )
 
 if __name__ == "__main__":

@@ -75,7 +75,7 @@ def options(parser: ArgumentParser) -> None:
         "--trials",
         type=int,
         default=None,
-        help="The number of elections per range. This is the same as --seeds.",
+        help="The number of elections per range. A range stops early if none of its first ones ends.",
     )
     help_text = (
         "The number of servers. Half of the survivors have shorter logs. Published values "
@@ -243,6 +243,7 @@ STUDY = Study(
     page=page,
     seeds={"ci": 1000, "default": 4000, "full": 40_000},
     columns=COLUMNS,
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )
 
 if __name__ == "__main__":

@@ -45,10 +45,8 @@ from typing import Any
 
 from capray import Grid, Study, Sweep, Variant, duration_us, run_sweep_script
 from capray.addons.validation.policy_presets import AS_MEASURED
-from capray.addons.validation.real_comparison import RECOVERY_TITLES
 from capray.addons.validation.real_server_runs.comparison import answers, pad_partition_duration
-from capray.addons.validation.real_server_runs.data import MEASUREMENTS
-from capray.addons.validation.real_server_runs.metrics import BESIDE, COLUMNS, row_of
+from capray.addons.validation.real_server_runs.metrics import BESIDE, TITLES, row_of
 from capray.addons.validation.real_server_runs.report import AFTER_S, page
 from capray.addons.validation.real_server_runs.systems import (
     MEASURED_CUT,
@@ -194,14 +192,14 @@ STUDY = Study(
     sweep=sweep_of,
     options=options,
     row_of=row_of,
-    titles=RECOVERY_TITLES
-    | {column: MEASUREMENTS.titles[name] for name, column in COLUMNS.items() if column in BESIDE},
+    titles=TITLES,
     beside=BESIDE,
     answers=answers,
     page=page,
     fixed={"nodes": "the real runs had five servers (use `capray sweep` for other sizes)"},
     # Cassandra's read availability varies by 6 to 10 percentage points between trials.
     seeds={"ci": 3, "default": 16, "full": 40},
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )
 
 if __name__ == "__main__":

@@ -91,6 +91,7 @@ STUDY = Study(
         ("durations", "nodes"),
         "each trial repeats a measurement of a real server (select measurements with --part)",
     ),
+    engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )
 
 if __name__ == "__main__":

@@ -4,14 +4,17 @@ from collections.abc import Mapping, Sequence
 from html import escape
 from typing import NamedTuple
 
+from capray.addons.validation.findings import conclude_agreement
 from capray.addons.validation.real_comparison import (
     describe_real_agreement,
     explain_difference,
     plot_real_comparison,
     tabulate_verdicts,
 )
+from capray.common.plain_data import Row
 from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.summaries.study_ranges import describe_trials, format_range
+from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     Answer,
     format_answer_value,
@@ -71,6 +74,14 @@ class RangeReport(NamedTuple):
             narrow={self.name: plot.draw(narrow=True)},
             parts=parts,
         )
+
+
+def build_comparison_page(
+    database: str, sweep: Sweep, rows: Sequence[Row], answers: list[Answer]
+) -> Page:
+    """Return the report of a study that only repeats real measurements of `database`."""
+    report = RangeReport("real_and_simulated", database, {}, "")
+    return report.page((), answers, conclude_agreement(answers))
 
 
 def real_comparison_section(answers: Sequence[Answer]) -> Part:

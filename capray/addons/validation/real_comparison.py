@@ -7,7 +7,7 @@ range, so an agreement holds with any number of trials, but a difference needs `
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any
 
 from msgspec.structs import replace
@@ -20,6 +20,7 @@ from capray.measures.readings import NEVER, Doubt, Kind, Reading
 from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.record.record import Record
 from capray.summaries.study_ranges import Values, format_range, summarize_range
+from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import (
     PUBLICATION,
     REAL_SERVERS,
@@ -210,6 +211,22 @@ def compare_if_measured(
         return compare_measurement(stored, measurement, metric, simulated, place, **about)
     about[OTHER_SCENARIO] = True
     return summarize_trials(stored, metric, simulated, place or measurement.name, **about)
+
+
+def compare_by_label(
+    stored: MeasurementFile,
+    read_metric: Callable[[Row, str], Reading],
+    sweep: Sweep,
+    rows: Sequence[Row],
+) -> list[Answer]:
+    """Compare each real median with the trials whose label is the name of its measurement."""
+    trials = group_by(rows, lambda row: str(row["label"]))
+    return [
+        compare_if_measured(stored, real, metric, own, [read_metric(row, metric) for row in own])
+        for real in stored.measurements
+        if (own := trials.get(real.name))
+        for metric in real.values
+    ]
 
 
 def select_judged(answers: Iterable[Answer]) -> list[Answer]:

@@ -5,7 +5,6 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from capray.addons.builtin_studies.mongodb.concern_report import describe_classes
 from capray.addons.validation.findings import (
     conclude_agreement,
     describe_costs,
@@ -15,7 +14,6 @@ from capray.addons.validation.measured_outages import UNENDED, is_unended, read_
 from capray.addons.validation.real_comparison import is_in_simulated_range
 from capray.addons.validation.real_measurements import parse_measurements
 from capray.commands.experiment import parse_request
-from capray.experiments import mysql
 from capray.measures.readings import Kind, read
 from capray.record.record import Operation
 from capray.replica import SECOND
@@ -72,12 +70,16 @@ def test_an_outage_is_exact_only_if_the_row_records_its_end(flags, kind):
 
 @pytest.mark.extended
 @pytest.mark.parametrize(("promote_after", "is_open"), [("15s", False), ("45s", True)])
-def test_a_mysql_outage_that_outlasts_the_clients_is_a_bound(monkeypatch, promote_after, is_open):
-    settings = mysql.NO_TIMEOUT | {"promote_after": promote_after}
-    monkeypatch.setattr(mysql, "COMPARED_MODES", {"mode": settings})
-    study, sweep, _ = parse_request("mysql", ["--scale", "ci"])
-    [point] = points(sweep)
-    scenario = replace(build_trial_scenario(sweep, point, 0), until_settled=False)
+def test_a_mysql_outage_that_outlasts_the_clients_is_a_bound(promote_after, is_open):
+    study, sweep, _ = parse_request("real_mysql", [])
+    point = next(it for it in points(sweep) if it.variant.label.startswith("source partitioned"))
+    scenario = build_trial_scenario(sweep, point, 0)
+    semisync = {"replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
+    settings = {"routing": "local", "promote_after": promote_after, **semisync}
+    faults = tuple(replace(it, for_us=40 * SECOND) for it in scenario.faults)
+    scenario = replace(
+        scenario, settings=settings, faults=faults, duration_us=35 * SECOND
+    ).resolved()
     row = study.row_of(scenario, simulate(scenario, 0))
     assert read_outage(row, "write_gap_s").never_ended is is_open
 
@@ -154,19 +156,3 @@ def test_a_setting_is_the_only_one_that_loses_writes_if_the_others_rule_out_a_lo
 def test_the_simulation_agrees_with_real_servers_only_if_every_value_does(verdicts, opening):
     judged = summarize_range("lost", [0], is_judged=True)
     assert conclude_agreement([replace(judged, within=it) for it in verdicts]).startswith(opening)
-
-
-@pytest.mark.parametrize(
-    ("verdict", "served", "flags", "opening"),
-    [
-        ("valid", 0.0, {}, "MongoDB was <b>CP</b>"),
-        ("invalid", 1.0, {}, "MongoDB was <b>AP</b>"),
-        ("invalid", 0.3, {}, "MongoDB was <b>neither CP nor AP</b>"),
-        ("unknown", 0.0, {}, "The trials do not show"),
-        ("valid", 0.0, NO_WRITE, "The trials do not show"),
-        ("valid", None, {}, "The trials do not show"),
-    ],
-)
-def test_mongodb_gets_the_class_that_its_trials_show(verdict, served, flags, opening):
-    row = {f"availability_during_minority_{kind}": served for kind in ("read", "write")}
-    assert describe_classes({"w: 1": [row | flags | {"linearizable": verdict}]}).startswith(opening)

@@ -32,21 +32,20 @@ pytestmark = pytest.mark.extended
 # For each script: the number of values that it compares, and a setting with another value.
 SCRIPTS: dict[str, tuple[int, dict[str, Any]]] = {
     "kafka_cuts": (499, {"replica_lag_time_max": "17s"}),
-    "mongodb": (84, {"heartbeat_interval": "700ms"}),
-    "mysql": (194, {"max_connections": 77}),
-    "postgres_failover": (79, {"loop_wait": "3s"}),
+    "real_locks": (6, {"pre_vote": False}),
+    "real_minority": (12, {"quorum": 2}),
+    "real_mongodb": (84, {"heartbeat_interval": "700ms"}),
+    "real_mysql": (194, {"max_connections": 77}),
+    "real_patroni": (79, {"loop_wait": "3s"}),
     "raft_elections": (20, {"pre_vote": True}),
     "real_servers": (352, {"read_mode": "sync"}),
-    "redis_failover": (18, {"quorum": 2}),
     "transactions": (211, {"deadlock_timeout": "3s"}),
-    "zookeeper_minority": (9, {"read_mode": "sync"}),
 }
-EVERY_MEASUREMENT = {"redis_failover": "--durations 10s,15s,20s,30s,45s,60s,90s,120s"}
 FEW_POINTS = {
     "kafka_cuts": "--only leader_10",
-    "mongodb": "--only real-rock",
-    "mysql": "--only innodb",
-    "postgres_failover": "--real alone",
+    "real_locks": "--policy etcd",
+    "real_minority": "--policy redis",
+    "real_mysql": "--only innodb",
     "real_servers": "--system zookeeper",
     "transactions": "--part failover",
 }
@@ -85,17 +84,13 @@ def make_rows(sweep: Sweep, first_seed: int = 0) -> list[Row]:
 
 @cache
 def whole_study(name: str) -> tuple[list[Row], list[Answer]]:
-    study, sweep, _ = parse_request(name, EVERY_MEASUREMENT.get(name, "").split())
+    study, sweep, _ = parse_request(name, [])
     rows = make_rows(sweep, first_seed=100)
     return rows, study.answers(sweep, rows)
 
 
 def count_comparisons(answers: list[Answer]) -> int:
-    return sum(
-        answer.expected_from in (REAL_SERVERS, PUBLICATION)
-        or answer.about.get("measured") is not None
-        for answer in answers
-    )
+    return sum(answer.expected_from in (REAL_SERVERS, PUBLICATION) for answer in answers)
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
@@ -106,7 +101,7 @@ def test_a_shipped_script_gets_all_its_comparisons_with_any_seeds(name):
 def test_every_stored_digest_is_that_of_a_shipped_scenario():
     shipped = {row["scenario"] for name in SCRIPTS for row in whole_study(name)[0]}
     assert set(PUBLISHED_SCENARIOS.values()) <= shipped
-    paths = list(Path(str(files("capray.addons.builtin_studies"))).rglob("*.toml"))
+    paths = list(Path(str(files("capray.addons.validation"))).rglob("*.toml"))
     assert paths
     for path in paths:
         for real in parse_measurements(path.read_text(encoding="utf-8")).measurements:
@@ -148,8 +143,6 @@ def test_an_edited_script_makes_no_comparison_and_claims_none(name, edit):
     texts += [part.heading + part.text for part in page.parts if part.text]
     texts += [figure.to_json() for figure in page.figures.values()]
     claims = [found[0] for found in CLAIM.finditer(" ".join(texts))]
-    if name == "redis_failover":  # Its formula holds for any scenario.
-        claims = [it for it in claims if it != "simulation matches"]
     assert len(page.table) > 1
     assert bool(count_comparisons(answers)) is (edit == "nothing")
     assert bool(claims) is (edit == "nothing"), claims

@@ -4,8 +4,8 @@ import pytest
 from support.contention import contended
 
 from capray import simulate
-from capray.addons.builtin_studies.mysql.real_data import FAULT_AT_S
-from capray.addons.builtin_studies.mysql.trial_metrics import measure_replication
+from capray.addons.validation.mysql.real_data import FAULT_AT_S
+from capray.addons.validation.mysql.trial_metrics import measure_replication
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,6 @@ NO_WRITE = {STORED_DOUBTS: {"availability_write": 0.0}}
 UNCHECKED = {STORED_DOUBTS: {"unchecked_writes": "keys expire"}}
 # For each script: a configuration, its number of compared values, and a setting with another value.
 COMPARED = {
-    "locks": ("etcd", 2, {"pre_vote": False}),
     "pacelc": ("cassandra ONE", 1, {"hinted_handoff": False}),
     "partial_partitions": ("ZooKeeper", 3, {"read_mode": "sync"}),
 }
@@ -77,11 +76,7 @@ def test_only_the_measured_scenario_is_compared(name, edit):
     digests = {
         it.variant.label: build_trial_scenario(sweep, it, 0).digest() for it in points(sweep)
     }
-    if name == "locks":  # This study has no stored results.
-        times = {"lock_handover_time_us": 9_000_000, "lock_two_holders_us": 0}
-        rows = [{"label": label, **times} for label in digests] * 2
-    else:
-        rows = stored_rows(name, sweep)
+    rows = stored_rows(name, sweep)
     answers = study.answers(sweep, [row | {"scenario": digests[row["label"]]} for row in rows])
     compared = [it for it in answers if it.expected_from in ("publication", "real servers")]
     assert len(compared) == (count if edit == "nothing" else 0)

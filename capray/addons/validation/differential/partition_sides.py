@@ -2,7 +2,7 @@
 
 A random partition can separate the voters or leave them together, so the range of trials with other
 partitions would be so wide that any real value lies in it. The simulated trials here therefore have
-the groups of the real trial. experiments/by_cluster_size.py uses this for its real trials.
+the groups of the real trial. experiments/validation/real_cluster_size.py uses this comparison.
 """
 
 from collections.abc import Sequence

@@ -163,10 +163,10 @@ _PATTERNS = (
     ("abd", (4, 4), (4, 4), "Reads and writes both need two round trips to a majority."),
     ("write-all", (0, 0), (4, 4), "Reads are local. A write needs 2d to prepare and 2d to commit."),
 )
-# With these settings, every node stores every key.
+# With these settings, every node stores every key, and every seed has the same ring.
 _ALL: dict[str, Any] = {
-    "cassandra": {"replication_factor": NODES},
-    "dynamo": {"n": NODES, "r": 2, "w": 2},
+    "cassandra": {"replication_factor": NODES, "token_seed": 0},
+    "dynamo": {"n": NODES, "r": 2, "w": 2, "ring_seed": -1},
 }
 # The databases that Abadi classifies, with the digests of their healthy and partitioned scenarios.
 ABADI_SCENARIOS = {

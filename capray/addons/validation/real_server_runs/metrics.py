@@ -5,10 +5,12 @@ experiments/validation/real_servers.py repeats those runs.
 
 from capray.addons.validation.measured_outages import UNENDED, read_outage, unended_column
 from capray.addons.validation.real_comparison import (
+    RECOVERY_TITLES,
     qualify_measured,
     recovery_with_idle_time,
     value_as_measured,
 )
+from capray.addons.validation.real_server_runs.data import MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of
@@ -52,6 +54,9 @@ COLUMNS = {
     "p50_w": "latency_p50_before_write_us",
 }  # The result column of each metric.
 BESIDE = tuple(column for column in COLUMNS.values() if column.startswith("beside_"))
+TITLES = RECOVERY_TITLES | {
+    column: MEASUREMENTS.titles[name] for name, column in COLUMNS.items() if column in BESIDE
+}
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:

@@ -1,23 +1,16 @@
-"""Compute the row of a trial of experiments/mongodb.py."""
+"""Compute the row of a trial of experiments/validation/real_mongodb.py."""
 
 from itertools import pairwise
 
-from capray.addons.builtin_studies.mongodb.real_data import AT_S
 from capray.addons.validation.measured_outages import read_losses, read_outage, unended_column
+from capray.addons.validation.mongodb.real_data import AT_S
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
 from capray.measures.readings import Reading
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
-from capray.sweep.running.trial_rows import build_default_row
 from capray.sweep.study_framework.trial_readings import as_reading
-
-SHARES = (
-    *("provably_stale_read_fraction_during", "availability_during_minority_write"),
-    "availability_during_minority_read",
-)
-COMPARED_METRICS = ("lost_writes", *SHARES, "write_outage_us")
 
 
 def read_metric(row: Row, metric: str) -> Reading:
@@ -28,17 +21,7 @@ def read_metric(row: Row, metric: str) -> Reading:
 
 
 def row_of(scenario: Scenario, record: Record) -> Row:
-    """Compute the result row of a trial of the MongoDB study.
-
-    A trial that compares write and read concerns gets a selection of the standard metrics. A trial
-    that repeats a real measurement gets the metrics in `MEASURES`, in which times are in seconds
-    and None means that the event never happened.
-    """
-    if not scenario.clients:
-        row = build_default_row(scenario, record)
-        return {
-            name: row[name] for name in ("record", "messages", "linearizable", *COMPARED_METRICS)
-        }
+    """Compute a trial's metrics. Times are in seconds, and None means that an event never happened."""
     began = AT_S * SECOND
     ended = max((fault.until or 0 for fault in record.faults), default=began)
 

@@ -12,7 +12,7 @@ WATCHED_S = 60  # How long the real clients kept writing after the fault.
 TOGETHER, APART = 3, 6  # The node counts with etcd on the database hosts or on its own hosts.
 CUT = "0|1,2"
 REWIND = {"use_pg_rewind": True}
-MEASUREMENTS = load_measurements("capray.addons.builtin_studies.postgres_failover")
+MEASUREMENTS = load_measurements("capray.addons.validation.patroni")
 MEASURES = MEASUREMENTS.titles
 Range = tuple[float, float, float]  # The median, the minimum and the maximum.
 

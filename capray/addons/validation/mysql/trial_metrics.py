@@ -9,14 +9,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, pairwise
 
-from capray.addons.builtin_studies.mysql.real_data import FAULT_AT_S
 from capray.addons.validation.measured_outages import (
-    STANDARD,
     is_unended,
     read_losses,
     read_outage,
     unended_column,
 )
+from capray.addons.validation.mysql.real_data import FAULT_AT_S
 from capray.addons.validation.transactions.trial_metrics import measure_bank, measure_on_call
 from capray.common.plain_data import Row
 from capray.measures.consistency.lost_writes import lost_operations
@@ -24,7 +23,6 @@ from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.transaction_ledger import has_written, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.readings import Reading
-from capray.measures.stored_doubts import with_stored_doubts
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
@@ -100,40 +98,24 @@ def read_metric(row: Row, metric: str) -> Reading:
     )
 
 
-def read_mode_metric(row: Row, metric: str) -> Reading:
-    """Return a metric of a trial that compares the replication modes.
-
-    After a failover, the write outage is capray's standard metric, which covers the majority side.
-    The real measurements define the outage differently, and would count the deposed primary's lost
-    writes as service. Their definition is used only without a failover, because the majority side's
-    clients then have only read-only replicas and can never write.
-    """
-    if metric == "write_gap_s" and with_stored_doubts(row).get("leader_changes") != 0:
-        return read_trial(row, STANDARD, scale=1 / SECOND)
-    return read_metric(row, metric)
-
-
 def measure_trial(scenario: Scenario, record: Record) -> Row:
     """Return a trial's row, with the metrics that were measured on the real servers."""
     if scenario.clients:
         metrics = measure_transactions(scenario, record)
     else:
         replicas = scenario.settings.get("rpl_semi_sync_source_wait_for_replica_count", 1)
-        metrics = measure_replication(record, replicas, scenario.runs_until_settled)
+        metrics = measure_replication(record, replicas)
     return {"record": record.digest(), "messages": record.counters["messages"], **metrics}
 
 
-def measure_replication(
-    record: Record, replicas_needed: int = 1, counts_late_reads: bool = False
-) -> Row:
+def measure_replication(record: Record, replicas_needed: int = 1) -> Row:
     """Return the metrics of a trial with replicas or a group, and with one client on each node.
 
     `replicas_needed` is the source's rpl_semi_sync_source_wait_for_replica_count. As in the real
-    measurements, a lost value counts as read only if the read ended before the heal. With
-    `counts_late_reads`, later reads count too.
+    measurements, a lost value counts as read only if the read ended before the heal.
     """
     history, versions, fault = record.history, record.versions or [], record.faults[0]
-    watched_us = record.end if counts_late_reads else fault.until or record.end
+    watched_us = fault.until or record.end
     writes = [op for op in history if op.f == "write"]
     acknowledged = sorted(op.complete or 0 for op in writes if op.type == "ok")
     load_ends_us = max((op.invoke for op in writes), default=0)

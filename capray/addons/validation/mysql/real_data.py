@@ -34,7 +34,7 @@ FAULTS = {
     "primary_killed": "primary killed",
     "primary_paused": "primary paused",
 }
-MEASUREMENTS = load_measurements("capray.addons.builtin_studies.mysql")
+MEASUREMENTS = load_measurements("capray.addons.validation.mysql")
 METRICS = MEASUREMENTS.titles
 # In a partition, the real runs sent one more write, to a key of its own, after 0.2 s.
 PROBE = {"at": f"{FAULT_AT_S + 0.2:g}s", "node": 0, "f": "write", "key": "probe", "value": -1}

@@ -2,13 +2,13 @@
 
 from itertools import pairwise
 
-from capray.addons.builtin_studies.postgres_failover.real_data import AT_S, TOGETHER, WATCHED_S
 from capray.addons.validation.measured_outages import (
     is_unended,
     read_losses,
     read_outage,
     unended_column,
 )
+from capray.addons.validation.patroni.real_data import AT_S, TOGETHER, WATCHED_S
 from capray.common.plain_data import Row
 from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline

@@ -1,14 +1,13 @@
-"""Is MongoDB CP or AP: the study's answer, and its rows beside real servers."""
+"""The simulated MongoDB beside real replica sets."""
 
 import os
 from argparse import Namespace
 
 import pytest
 
-from capray.addons.builtin_studies.mongodb.real_data import REAL, SOURCES
-from capray.addons.builtin_studies.mongodb.trial_metrics import row_of
-from capray.errors import InputError
-from capray.experiments.mongodb import CHOICES, REPORT, sweep_of
+from capray.addons.validation.mongodb.real_data import REAL, SOURCES
+from capray.addons.validation.mongodb.trial_metrics import row_of
+from capray.experiments.validation.real_mongodb import STUDY, sweep_of
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 
@@ -35,27 +34,15 @@ def rows_of(only, seeds, labels=None):
     ]
 
 
-def test_the_report_shows_writes_lost_by_the_weakest_setting_but_not_the_strictest():
-    alone, *_, strict = (choice.name for choice in CHOICES)
-    sweep, rows = rows_of(["question"], 1, (alone, strict))
-    told = [(row["lost_writes"] > 0, row["linearizable"]) for row in rows]
-    assert told == [(True, "invalid"), (False, "valid")]
-    shown = REPORT.page(sweep, rows, REPORT.answers(sweep, rows))
-    assert f"<td>0 of 1 trial</td><td>{rows[0]['lost_writes']}</td>" in shown.parts[0].text
-    assert [line[1] for line in shown.table[1:]] == ["0 of 1 trial", "1 of 1 trial"]
-
-
 @pytest.mark.timeout(1800 if FULL else 300)
 def test_at_least_85_percent_of_real_values_agree_with_the_simulation():
     few = (["real-rock"], 16, ["real-rock: primary killed for 20 s"])
     sweep, rows = rows_of(list(SOURCES), 16) if FULL else rows_of(*few)
-    found = REPORT.answers(sweep, rows)
+    found = STUDY.answers(sweep, rows)
     assert {one.expected_from for one in found if one["source"] != "ours"} == {"publication"}
     assert None not in {one.within for one in found}
     assert sum(one.within for one in found) >= 0.85 * len(found) > 0
 
 
-def test_real_runs_have_unique_names_and_an_unknown_only_option_is_rejected():
+def test_real_runs_have_unique_names():
     assert len({real.name for real in REAL}) == len(REAL)
-    with pytest.raises(InputError, match="only: 'theirs' is not accepted"):
-        sweep_of(Namespace(only=["theirs"], scale="ci"))

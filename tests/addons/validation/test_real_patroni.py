@@ -1,14 +1,14 @@
-"""experiments/postgres_failover.py: what a trial comes to, beside what real hosts did."""
+"""The simulated Patroni beside real hosts."""
 
 import os
 
 import msgspec
 import pytest
 
-from capray.addons.builtin_studies.postgres_failover.real_data import REAL, RealMeasurement
+from capray.addons.validation.patroni.real_data import REAL, RealMeasurement
 from capray.commands.experiment import parse_request
 from capray.common.plain_data import Row
-from capray.experiments.postgres_failover import MEASURED, STUDY
+from capray.experiments.validation.real_patroni import MEASURED, STUDY
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 
@@ -25,9 +25,9 @@ ALIKE = (
 TRIED = [one for one in REAL if os.environ.get("CAPRAY_FULL") or one.name not in ALIKE]
 
 
-def trial(label: str, *options: str, seed: int = 1) -> Row:
+def trial(label: str, seed: int = 1) -> Row:
     """One trial's row, with a quarter of the study's writes."""
-    _, whole, _ = parse_request("postgres_failover", list(options))
+    _, whole, _ = parse_request("real_patroni", [])
     load = {**whole.base["workload"], "rate": 0.25}
     sweep = msgspec.structs.replace(whole, base={**whole.base, "workload": load})
     point = next(point for point in points(sweep) if point.variant.label == label)
@@ -35,36 +35,13 @@ def trial(label: str, *options: str, seed: int = 1) -> Row:
     return STUDY.row_of(scenario, simulate(scenario, seed))
 
 
-@pytest.mark.parametrize(
-    ("label", "silent", "loses"),
-    [
-        ("repmgr", (66, 73), True),
-        ("repmgr, synchronous standby", (120, 123), False),
-        ("repmgr, synchronous standby, then alone", (66, 73), False),
-        ("Patroni", (22, 38), True),
-        ("Patroni, ttl 20 s", (16, 28), True),
-        ("Patroni, synchronous_mode", (22, 38), False),
-    ],
-)
-def test_each_failover_configuration_has_the_expected_outage_and_write_loss(
-    label: str, silent: tuple[int, int], loses: bool
-) -> None:
-    row = trial(label, "--durations", "120s", "--real", "not")
-    assert silent[0] <= row["gap_majority"] <= silent[1] and (row["lost"] > 0) == loses
-
-
 @pytest.mark.parametrize("real", TRIED, ids=lambda real: real.name)
 def test_a_simulated_failover_matches_the_real_runs_within_a_margin(real: RealMeasurement) -> None:
     """The study itself compares the ranges of 16 trials."""
-    row = trial(MEASURED + real.name, "--real", "alone")
+    row = trial(MEASURED + real.name)
     for measure in ("old_last", "promoted", "gap_majority"):
         if measure in real.ranges:
             _, least, most = real.ranges[measure]
             assert least - CHANCE_S <= row[measure] <= most + CHANCE_S, measure
     if real.ranges.get("lost", (1,))[0] == 0:
         assert row["lost"] == 0
-
-
-def test_a_60_second_partition_sweep_includes_every_configuration() -> None:
-    _, sweep, _ = parse_request("postgres_failover", ["--durations", "60s", "--real", "beside"])
-    assert {point.variant.label for point in points(sweep)} == {one.label for one in sweep.variants}

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from capray.addons.validation.real_measurements import Measurement, load_measurements
 
 AT_S = 10  # The start of the fault.
-MEASUREMENTS = load_measurements("capray.addons.builtin_studies.mongodb")
+MEASUREMENTS = load_measurements("capray.addons.validation.mongodb")
 MEASURES = MEASUREMENTS.titles
 
 

@@ -1,0 +1,1 @@
+"""The real measurements and the metrics of experiments/validation/real_mongodb.py."""
