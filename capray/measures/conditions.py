@@ -8,10 +8,17 @@ condition is unconfirmed, which can depend on the condition's limit.
 import math
 
 from capray.measures.measure import definition_of
+from capray.measures.promises import PROMISING_SETTINGS, Promise, lacks_promise
 from capray.measures.readings import Doubt, Metrics, by_write_order, read
 
 LEAST_MARGIN_US = 500_000
 _DISCARDED = ("discarded_writes", "never_visible_writes")  # Real trials have only the second.
+# The promise that covers a clean value of each metric, and its name in a sentence.
+_PROMISE_OF = {
+    "linearizable": (Promise.LINEARIZABILITY, "linearizability"),
+    "stale_reads": (Promise.FRESH_READS, "the absence of stale reads"),
+    "stale_reads_ordered": (Promise.FRESH_READS, "the absence of stale reads"),
+}
 
 
 def contradicting_column(metrics: Metrics, column: str, is_story: bool = False) -> str:
@@ -52,6 +59,24 @@ def describe_contradiction(metrics: Metrics, column: str) -> str:
         return f"the database's write order shows stale reads ({column})"
     noun = "write" if count == 1 else "writes"
     return f"last-write-wins discarded {count:,} acknowledged {noun} ({column})"
+
+
+def explain_missing_promise(row: Metrics, column: str) -> str:
+    """Return why a trial without anomalies does not confirm that `column` has none, or else "".
+
+    That concerns linearizability and the counts of stale reads. A fraction states only what a trial
+    has shown.
+    """
+    metric = definition_of(column)
+    promise, claim = _PROMISE_OF.get(metric.measure if metric else "", (None, ""))
+    if promise is None or not lacks_promise(row, promise):
+        return ""
+    changes = " ".join(f"--set {it}" for it in (row.get(PROMISING_SETTINGS) or "").split())
+    return (
+        f"this configuration does not promise {claim} under the trial's faults and clocks, although "
+        f"no violation was seen. {changes and f'It does with {changes}. '}To check only what was "
+        "seen, require 'stale_read_fraction<=0'"
+    )
 
 
 def explain_open_limit(row: Metrics, column: str, limit: float) -> str:

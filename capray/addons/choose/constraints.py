@@ -18,6 +18,7 @@ from capray.errors import UNITS_US, duration_us, invalid_value
 from capray.measures.conditions import (
     contradicting_column,
     describe_contradiction,
+    explain_missing_promise,
     explain_open_limit,
 )
 from capray.measures.measure import (
@@ -102,7 +103,20 @@ class Constraint(NamedTuple):
             )
             return reason or f"the trial has no value for {name}"
         other = self._contradicted_by(trial, is_story)
-        return describe_contradiction(trial, other) if other else self._explain_dilution(trial)
+        if other:
+            return describe_contradiction(trial, other)
+        return self._explain_missing_promise(trial, reading) or self._explain_dilution(trial)
+
+    def _explain_missing_promise(self, trial: Metrics, reading: Reading) -> str:
+        """Return a clause if the requirement allows no anomaly, and only this trial had none."""
+        with_anomaly = 0 if self.measure == "linearizable" else 1
+        is_met_by_luck = self.granted(reading.position) and not self.granted(with_anomaly)
+        has_no_anomaly = reading.position == 1 - with_anomaly
+        return (
+            explain_missing_promise(trial, self.measure)
+            if is_met_by_luck and has_no_anomaly
+            else ""
+        )
 
     def _explain_dilution(self, trial: Metrics) -> str:
         """Return a clause if a fraction meets the limit only over the trial's extended length."""

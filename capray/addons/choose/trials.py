@@ -20,6 +20,7 @@ from capray.addons.choose.transaction_comparison_metrics import (
     select_transaction_criteria,
 )
 from capray.addons.choose.yearly_cost import add_yearly_cost, count_lost_writes_by_fault
+from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.measure import measure
@@ -39,6 +40,7 @@ def measure_candidate_trial(scenario: Scenario, record: Record) -> dict[str, Any
     of `measure_planned_fractions`, and the lost writes of each fault if there are several faults.
     """
     row = {**add_money_wrong_column(measure(record)), "copies": len(scenario.placement("k0"))}
+    row |= AddonHook.PROMISE_COLUMNS.load()(scenario)
     if len(record.faults) > 1 and row.get("lost_writes"):
         row |= count_lost_writes_by_fault(record)
     return row | anomaly_columns(row) | measure_planned_fractions(scenario, record)

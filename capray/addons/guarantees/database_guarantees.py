@@ -84,6 +84,10 @@ class DatabaseGuarantees:
         """
         return closest
 
+    def repairs_replicas(self, settings: Any) -> bool:
+        """Return whether a replica gets the writes that it missed without requests of clients."""
+        return True
+
     def short_timeouts_for(self, given: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return the short timeouts for the mode that the user's settings `given` select."""
         return self.short_timeouts

@@ -7,7 +7,6 @@ affect the record's digest.
 
 from collections.abc import Iterator
 
-from capray.common.addon_hooks import AddonHook
 from capray.common.theme import format_duration
 from capray.errors import show_us
 from capray.explaining.trial.faults import FaultDetails
@@ -18,9 +17,6 @@ from capray.explaining.trial.placements import (
     find_only_fault,
 )
 from capray.explaining.trial.unreported_writes import describe_unreported_writes
-from capray.measures.findings import is_linearizable
-from capray.measures.readings import Metrics
-from capray.policies import POLICIES
 from capray.policies.profiles import profile_of
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import kind_named
@@ -31,7 +27,6 @@ from capray.scenario.partition_shapes import NOBODY_LED, WHO_LEADS
 from capray.scenario.scenario import Scenario
 
 RARE = 10  # A constant delay of at most one fsync in this many is a stall.
-FEWER_KEYS = "Requests conflict more often on fewer keys, which can reveal a violation."
 
 
 def note_of(window: FaultWindow, record: Record) -> str:
@@ -111,17 +106,6 @@ def describe_disk_stalls(scenario: Scenario | None) -> str:
     one_in = round(sum(part.weight for part in disk.parts) / rare.weight)
     length = format_duration(rare.of.value_us + rare.plus_us)
     return f"1 fsync in {one_in:,} stalls for {length}" if one_in >= RARE else ""
-
-
-def describe_unpromised_linearizability(scenario: Scenario, measurement: Metrics) -> list[str]:
-    """Return a note if a random workload was linearizable although its policy does not promise that."""
-    if scenario.requests or scenario.policy not in POLICIES or not is_linearizable(measurement):
-        return []
-    if AddonHook.PROMISES_LINEARIZABILITY.load()(scenario):
-        return []
-    return [
-        f"This trial was linearizable, but its configuration does not promise that. {FEWER_KEYS}"
-    ]
 
 
 def fault_notes(scenario: Scenario, record: Record) -> list[str]:

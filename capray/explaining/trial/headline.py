@@ -16,6 +16,7 @@ from capray.explaining.trial.outage import (
     describe_no_recovery,
     describe_writes_on_both_sides,
     format_outage,
+    format_range,
     unrecovered_kinds,
 )
 from capray.explaining.trial.request_tallies import OutcomeRow, tally_requests
@@ -28,9 +29,12 @@ from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import trial_data_of
 from capray.measures.readings import (
+    BY_WORKLOAD,
     IN_SENTENCE,
+    RPO,
     Doubt,
     Kind,
+    is_converged_by_workload,
     is_unsettled,
     mark_bound,
     read,
@@ -132,7 +136,8 @@ def _describe_requests(trial: TrialSummary, name: str, record: Record, has_stall
     if not trial.truth or trial.is_partly_checked:
         return f"{opening}, but the consistency of {name} was not checked in full.{outage}"
     link = "and" if (served.share or 0) >= WELL else "but only"
-    return f"{name} stayed consistent {when}, {link} {succeeded}.{outage}"
+    verdict = "stayed consistent" if trial.is_promised else "showed no anomaly"
+    return f"{name} {verdict} {when}, {link} {succeeded}.{outage}"
 
 
 def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
@@ -161,9 +166,13 @@ def _describe_write_outage(trial: TrialSummary, record: Record) -> str:
     if trial.was_delayed("write") and not is_idle and outage.position >= SECOND:
         return f" The write outage lasted {format_outage(outage)}."
     kinds = [kind_named(fault.kind) for fault in record.faults]
-    if any(kind.can_stop_node or kind.is_command for kind in kinds):
-        return f" Writes never paused for more than {format_duration(outage.position)}."
-    return ""
+    if not any(kind.can_stop_node or kind.is_command for kind in kinds):
+        return ""
+    if outage.is_no_outage:
+        return " There was no write outage."
+    if outage.kind is Kind.AT_LEAST:
+        return f" The write outage lasted {format_outage(outage)}."
+    return f" Writes never paused for more than {format_duration(outage.position)}."
 
 
 def _describe_anomaly(row: OutcomeRow) -> str:
@@ -201,9 +210,8 @@ def list_verdicts(trial: TrialSummary, record: Record, measurement: Measurement)
     if lost:
         text = f"{lost:,} {'write was' if lost == 1 else 'writes were'} lost in all"
         reading = read(measurement, "lost_writes")
-        if time_us := measurement.get("lost_write_time_us"):
-            rpo = mark_bound(format_duration(time_us), reading.kind, IN_SENTENCE)
-            text += f", which is an RPO of {rpo}"
+        if (rpo := read(measurement, RPO)).position:
+            text += f", which is an RPO of {format_range(rpo)}"
         if reason := reading.doubts.get(Doubt.LOSS_SINCE_START):
             text += f", because {reason}"
         yield "Data loss", mark_bound(text, reading.kind, IN_SENTENCE)
@@ -244,9 +252,12 @@ def _judge_consistency(trial: TrialSummary, record: Record, row: Measurement) ->
         yield "Linearizable", f"unknown, because {reading.reason}"
     elif status == "valid":
         is_lossy = any(wrong.how == LOST for wrong in trial.wrong.values())
+        verdict = "yes" if trial.is_promised else "not promised, and no violation was seen"
         yield (
             "Linearizable",
-            "yes, but only because no read exposed the lost writes" if is_lossy else "yes",
+            "no violation was seen, but only because no read exposed the lost writes"
+            if is_lossy
+            else verdict,
         )
     elif status == "invalid":
         yield "Linearizable", f"no: {describe_trial_violation(record)}"
@@ -262,8 +273,8 @@ def _judge_consistency(trial: TrialSummary, record: Record, row: Measurement) ->
 def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement) -> Iterator[Pair]:
     """Yield the lines on what happened after the faults.
 
-    The time to converge is left out only if there was no anomaly and the replicas are not known to
-    have stayed apart.
+    The time to converge is left out only if there was no anomaly, and the replicas neither stayed
+    apart nor waited for the workload.
     """
     only_partition = [fault.kind for fault in record.faults] == ["partition"]
     event = "the partition healed" if only_partition else "the last fault ended"
@@ -279,9 +290,10 @@ def list_recovery(trial: TrialSummary, record: Record, measurement: Measurement)
     delay_us = measurement.get("convergence_us")
     if read(measurement, "convergence_us").never_ended:
         yield "Convergence", "never converged: the replicas still differed when the workload ended"
-    elif trial.wrong and delay_us is not None:
+    elif (trial.wrong or is_converged_by_workload(measurement)) and delay_us is not None:
         delay = f"{format_duration(delay_us)} after" if delay_us >= 50 else "as soon as"
-        yield "Convergence", f"{delay} {event}"
+        remark = f" ({BY_WORKLOAD})" if is_converged_by_workload(measurement) else ""
+        yield "Convergence", f"{delay} {event}{remark}"
     elif trial.wrong and record.faults:
         has_healed = FaultTimeline.of(record).heals is not None
         reason = "capray cannot compare these replicas" if has_healed else "a fault never ended"

@@ -15,22 +15,25 @@ unknown until then.
 lost_writes_seen: The number of lost records that a consumer had already read.
 duplicate_records: The number of records that appear in a log more often than they were sent.
     [duplicate: jepsen.tests.kafka]
-durable_write_outage: The longest time after the first fault in which some log acknowledged no durable
-    record, in microseconds. Records that were later lost do not end this outage. Unlike
-    `write_outage`, it counts the clients of all sides, and the time in which a log got no requests,
-    so it shows an outage only if every log is busy. It is null if no record was sent after the fault.
-consumer_lag: The maximum consumer lag, in microseconds. This is the longest time from the
-    acknowledgement of a record to a poll that failed or still missed the record. It is null if no
-    consumer polled. [realtime-lag: jepsen.tests.kafka]
+durable_write_outage: The longest time after the first fault in which the worst log acknowledged no
+    durable record, in microseconds. Unlike `write_outage`, a record from any side ends it. It is
+    an upper bound by the same rules, and null if no record was sent after the fault.
+consumer_lag: The longest consumer lag that the polls prove, in microseconds. A lag runs from the
+    acknowledgement of a record to a poll that failed or returned nothing new although the record was
+    unread. The time in which the consumer did not poll logs that the faults struck alike is left
+    out. It is null if no consumer polled. [realtime-lag: jepsen.tests.kafka]
+lag_upper_bound: The consumer lag including the time between polls, in microseconds. Only this value
+    confirms an upper limit on the lag. It is null if the lag is null or never ended.
 """
 
-from bisect import bisect_right
-from collections.abc import Iterator
-from itertools import accumulate
-
 from capray.common.plain_data import Row
-from capray.measures.checkers.append_only_logs import TWICE, Partition
-from capray.measures.checkers.verdict import NEVER_US, end_of
+from capray.measures.applications.consumer_lag import (
+    acknowledged_offsets,
+    find_consumer_lag,
+    lasting_appends,
+)
+from capray.measures.checkers.append_only_logs import TWICE
+from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.consistency.lost_writes import (
     lost_by_side,
     mark_unavailable_writes,
@@ -39,8 +42,8 @@ from capray.measures.consistency.lost_writes import (
 from capray.measures.consistency.stale_by_write_order import stale_by_version_columns
 from capray.measures.definition import Anomaly, Definition, definitions_from_docstring
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service.availability import outage_columns
 from capray.measures.service.outages import OutageFinder
-from capray.record.record import Operation
 
 DEFINITIONS = definitions_from_docstring(
     __doc__,
@@ -85,6 +88,7 @@ DEFINITIONS = definitions_from_docstring(
         line="maximum consumer lag",
         depends_on_lag=True,
     ),
+    Definition("lag_upper_bound", "H", worse="neither", how="us", line="consumer lag, upper bound"),
 )
 
 
@@ -92,9 +96,10 @@ def measure(seen: TrialData) -> Row:
     """Return the log columns, or no columns if the keys are not logs."""
     if seen.logs is None:
         return {}
-    logs, lost, late = seen.logs.values(), lost_records(seen), late_polls(seen)
-    gone, everyone = set(lost), range(-1, seen.calendar.nodes)
-    outage = OutageFinder(seen).longest("write", everyone, counts_idle=True)
+    logs, lost = seen.logs.values(), lost_records(seen)
+    gone = set(lost)
+    finder = OutageFinder(seen)
+    lag = find_consumer_lag(seen, finder.strikes) if seen.history.is_read.any() else None
     is_known = not _has_unverified_records(seen, gone)
     row: Row = {
         "lost_writes": len(lost) if is_known else None,
@@ -103,9 +108,9 @@ def measure(seen: TrialData) -> Row:
         **stale_by_version_columns(seen, stale_polls(seen), "order"),
         "lost_writes_seen": sum(log.was_read(i) for log in logs for i in log.appends if i in gone),
         "duplicate_records": sum(fault.how == TWICE for log in logs for fault in log.faults),
-        "durable_write_outage_us": outage and outage.length_us,
-        "durable_write_outage_censored": outage and not outage.ended,
-        "consumer_lag_us": max(late.values(), default=0 if seen.history.is_read.any() else None),
+        **outage_columns("durable_write", finder.longest_of_all_sides("write")),
+        "consumer_lag_us": lag and lag.proven_us,
+        "lag_upper_bound_us": lag and lag.at_most_us,
     }
     return row | mark_unavailable_writes(seen, row) if seen.has_record else row
 
@@ -124,30 +129,7 @@ def _has_unverified_records(seen: TrialData, lost: set[int]) -> bool:
     if not seen.from_boot or seen.record.real is None or seen.record.versions:
         return False
     logs = (seen.logs or {}).values()
-    return any(log.until == NEVER_US and _lasting(log, lost) for log in logs)
-
-
-def _lasting(log: Partition, lost: set[int]) -> list[int]:
-    """Return the positions in the history of a log's acknowledged appends that survived."""
-    return [i for i in log.appends if i not in lost and log.ops[i].type == "ok"]
-
-
-def late_polls(seen: TrialData) -> dict[int, int]:
-    """Return the consumer lag of each poll that missed an acknowledged record.
-
-    The result maps the poll's index in the history to the lag in microseconds. Failed polls are
-    included. Final reads are skipped, and so are the polls of a consumer whose offset is not known
-    yet.
-    """
-    lost, late = set(lost_records(seen)), dict[int, int]()
-    polls: dict[str | None, list[int]] = {}
-    for i, op in enumerate(seen.history):
-        if op.f == "poll":
-            polls.setdefault(op.key, []).append(i)
-    for key, log in (seen.logs or {}).items():
-        ordered = sorted(polls.get(key, ()), key=lambda i: _ended_us(seen.history[i]))
-        late.update(_late(log, lost, ordered))
-    return late
+    return any(log.until == NEVER_US and lasting_appends(log, lost) for log in logs)
 
 
 def stale_polls(seen: TrialData) -> dict[int, int]:
@@ -158,7 +140,7 @@ def stale_polls(seen: TrialData) -> dict[int, int]:
     """
     lost, ages = set(lost_records(seen)), dict[int, int]()
     for log in (seen.logs or {}).values():
-        acknowledged = dict(_acknowledged_offsets(log, lost))
+        acknowledged = dict(acknowledged_offsets(log, lost))
         for i in log.polls:
             op = log.ops[i]
             for offset, value in op.result or ():
@@ -166,37 +148,3 @@ def stale_polls(seen: TrialData) -> dict[int, int]:
                 if age > ages.get(i, 0) and not log.has(offset, value):
                     ages[i] = age
     return ages
-
-
-def _ended_us(op: Operation) -> int:
-    return op.invoke if op.complete is None else op.complete
-
-
-def _acknowledged_offsets(log: Partition, lost: set[int]) -> list[tuple[int, int]]:
-    """Return (offset, time of acknowledgement) for each durable record, sorted by offset."""
-    place = {entry.name: offset for offset, entry in log.records.items()}
-    lasting = [i for i in _lasting(log, lost) if log.names[i] in place]
-    return sorted((place[log.names[i]], end_of(log.ops[i])) for i in lasting)
-
-
-def _late(log: Partition, lost: set[int], polls: list[int]) -> Iterator[tuple[int, int]]:
-    acked = _acknowledged_offsets(log, lost)
-    # For each durable record, the earliest acknowledgement of that record or of a later offset.
-    known = [*accumulate([end for _, end in reversed(acked)], min)][::-1]
-    read_up_to: dict[int, int] = {}  # the last offset that each consumer has read, if known
-    for i in polls:
-        op, reader = log.ops[i], _reader(log.ops[i])
-        if op.value is not None and op.type == "ok":
-            read_up_to[reader] = op.value - 1
-        for offset, value in reversed(op.result or ()):
-            if log.has(offset, value):  # otherwise the record was on a truncated branch
-                read_up_to[reader] = offset
-                break
-        unread = bisect_right(acked, (read_up_to.get(reader, NEVER_US), NEVER_US))
-        if unread < len(known) and known[unread] < op.invoke and not op.final:
-            yield i, op.invoke - known[unread]
-
-
-def _reader(op: Operation) -> int:
-    """Return an id for a poll's consumer: its session, or else its node, or else its process."""
-    return next(identity for identity in (op.session, op.node, op.process) if identity is not None)

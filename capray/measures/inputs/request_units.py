@@ -2,18 +2,36 @@
 
 A success says nothing about another shard or another client, because even the members of one group
 choose their servers independently. Each named client is therefore one unit, wherever it runs and
-whichever server it reaches, and each unit is also examined shard by shard. A client's group serves
-only as a label. A node's own client belongs to its node (see capray.measures.inputs.serving_side).
+whichever server it reaches, and each unit is also examined shard by shard. A node's own client belongs
+to its node (see capray.measures.inputs.serving_side). Shards that a fault has struck alike form a
+further unit, and so do the members of a group of clients.
 """
 
+from collections import defaultdict
 from collections.abc import Hashable, Iterator
 from functools import cached_property
+from typing import NamedTuple
 
 import numpy as np
 
 from capray.measures.inputs.history_columns import Flags, Times
+from capray.measures.inputs.struck_shards import Damage, assess_damage
 from capray.measures.inputs.trial_data import TrialData
 from capray.record.record import ClientPlacement
+
+
+class ShardGroup(NamedTuple):
+    """The shards that a fault has struck alike.
+
+    Attributes:
+        shard: The first of these shards, which stands for the group in a description.
+        is_member: A Boolean array with an entry for each of `RequestUnits.shards`.
+        is_struck: Whether these shards lost a replica.
+    """
+
+    shard: Hashable
+    is_member: Flags
+    is_struck: bool
 
 
 class RequestUnits:
@@ -22,6 +40,7 @@ class RequestUnits:
     def __init__(self, seen: TrialData) -> None:
         self.seen = seen
         self.clients = seen.record.visitors if seen.has_record else []
+        self._groups: dict[frozenset[int], list[ShardGroup]] = {}
 
     @cached_property
     def sessions(self) -> Times:
@@ -55,6 +74,33 @@ class RequestUnits:
         index = {shard: number for number, shard in enumerate(shards)}
         numbers = {key: index[shard] for key, shard in shard_of.items()}
         return shards, np.array([numbers[op.key] for op in ops], np.int64)
+
+    @cached_property
+    def _keys(self) -> dict[Hashable, str | None]:
+        """One key of each shard."""
+        keys = dict.fromkeys(op.key for op in self.seen.history)
+        return {self.seen.shard_of(key): key for key in keys}
+
+    def group_shards(self, struck: frozenset[int]) -> list[ShardGroup]:
+        """Group the shards by what the loss of the nodes `struck` means for them.
+
+        A shard whose replicas are unknown is in no group, and neither is a trial's only shard.
+        """
+        shards, numbers = self.shards
+        if numbers is not None and struck not in self._groups:
+            alike: dict[tuple[Damage, ...], list[int]] = defaultdict(list)
+            for number, shard in enumerate(shards):
+                alike[tuple(assess_damage(self.seen, self._keys[shard], struck))].append(number)
+            self._groups[struck] = [
+                ShardGroup(
+                    shards[members[0]],
+                    np.bincount(members, minlength=len(shards)) > 0,
+                    any(it.lost_replicas for it in damages),
+                )
+                for damages, members in alike.items()
+                if damages
+            ]
+        return self._groups.get(struck, [])
 
     def whole_and_shards(self, positions: Times) -> Iterator[tuple[Hashable, Times]]:
         """Yield (shard, requests) pairs, first for all the given requests and then for each shard.

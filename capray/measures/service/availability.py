@@ -32,9 +32,10 @@ failover: The time from the start of the first fault until a request sent after 
     on the largest side, in microseconds. It is null if there is no fault or no such request
     succeeds.
 write_outage: The longest time without a durable write between the first fault and the last request,
-    in microseconds. It is measured for the worst shard and named client on the serving side. If an
-    outage never ended, the value is a lower bound and the `_censored` flag is true. It is null if
-    there is no fault or no later request.
+    in microseconds. It is measured for the worst shard and named client on the serving side. It
+    includes the time in which a struck group of shards or clients got no request, so it is an upper
+    bound. If an outage never ended, the value is a lower bound and the `_censored` flag is true. It
+    is null if there is no fault or no later request.
 read_outage: The longest time without a successful read, in microseconds. It is measured in the same
     way as the write outage.
 slowest_node_write_outage: The longest outage that the failed and waiting writes of one node's own client
@@ -52,8 +53,11 @@ outage_of_shard: True if the longest write outage (`_write`) or read outage (`_r
     shard, such as the keys with the same replicas or a topic partition. Other keys were then served
     before it ended. Other trials lack the column.
 outage_lower_bound: The longest write outage (`_write`) or read outage (`_read`) that failed and
-    waiting requests prove, in microseconds. Only trials with named clients, or with an unresolved
-    outage of a shard, have these columns. It is null if the outage is null.
+    waiting requests prove, in microseconds. It is 0 only if no request failed or waited, and null if
+    the outage is null. Logs also have `_durable_write`.
+outage_lacks_upper_bound: True if a stored trial with several shards is older than the rule that
+    counts a struck shard's time without requests. Its outages are then only lower bounds. Other
+    trials lack the column.
 requests_to_resolve: An estimate of how many requests each named client must send within a period,
     so that the bounds of the write outage (`_write`) or read outage (`_read`) differ by less than
     that period. Only trials with named clients have these columns. It is null if the outage is null,
@@ -87,6 +91,7 @@ from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service.outage_resolution import count_requests_to_resolve
 from capray.measures.service.outages import OutageFinder
 from capray.measures.service.recovery import find_recovery
+from capray.measures.service.request_gaps import Outage
 from capray.record.record import Operation, Timeouts
 
 DEFINITIONS = definitions_from_docstring(
@@ -213,7 +218,7 @@ DEFINITIONS = definitions_from_docstring(
         "H",
         worse="neither",
         line="{kind} outage is only an upper bound",
-        columns=("outage_unresolved_{kind}",),
+        columns=("outage_unresolved_{kind}", "outage_unresolved_durable_write"),
     ),
     Definition(
         "outage_of_shard",
@@ -228,8 +233,9 @@ DEFINITIONS = definitions_from_docstring(
         worse="higher",
         how="us",
         line="{kind} outage, lower bound",
-        columns=("outage_lower_bound_{kind}_us",),
+        columns=("outage_lower_bound_{kind}_us", "outage_lower_bound_durable_write_us"),
     ),
+    Definition("outage_lacks_upper_bound", "H", worse="neither"),
     Definition(
         "requests_to_resolve",
         "H",
@@ -552,14 +558,9 @@ def failover_columns(
             first = int(ops.complete[later & ops.ok].min(initial=NEVER_US))
             row.update(zip(names, (None, True) if first == NEVER_US else (first - cut, False)))
         outage = outages.longest(kind)
-        row[f"{kind}_outage_us"] = outage and outage.length_us
-        row[f"{kind}_outage_censored"] = outage and not outage.ended
-        row[f"outage_unresolved_{kind}"] = outage and outage.is_unresolved
+        row |= outage_columns(kind, outage)
         if outage and outage.shard is not None and not outage.is_idle:
             row[f"outage_of_shard_{kind}"] = True
-        has_bounds = outage and outage.is_unresolved and outage.proven_us is not None
-        if outages.units.clients or has_bounds:
-            row[f"outage_lower_bound_{kind}_us"] = outage and outage.proven_us
         if outages.units.clients:
             row[f"requests_to_resolve_{kind}"] = outage and count_requests_to_resolve(outages, kind)
     slowest = outages.slowest_node_outage
@@ -567,6 +568,16 @@ def failover_columns(
     row["slowest_node_write_outage_censored"] = slowest and not slowest.ended
     row["outage_upper_bound_node_us"] = slowest and slowest.at_most_us
     return row
+
+
+def outage_columns(name: str, outage: Outage | None) -> Row:
+    """Return the columns with the bounds of an outage. `name` is `read`, `write` or `durable_write`."""
+    return {
+        f"{name}_outage_us": outage and outage.length_us,
+        f"{name}_outage_censored": outage and not outage.ended,
+        f"outage_unresolved_{name}": outage and outage.is_unresolved,
+        f"outage_lower_bound_{name}_us": outage and outage.proven_us,
+    }
 
 
 def recovery_columns(

@@ -5,7 +5,7 @@ voters have elected a leader, the serving side has a short outage, but their cli
 
 One node gets few requests, so the gaps between its successes are mostly idle time, and give only an
 upper bound. A node's outage is therefore its longest run of failed writes or its longest wait for a
-success. capray.measures.service.request_gaps measures those, as it does for named clients. This
+success. capray.measures.service.request_gaps measures those, as it does for every unit. This
 module chooses the writes that count.
 """
 
@@ -60,6 +60,7 @@ def find_slowest_node_outage(finder: OutageFinder) -> Outage | None:
         good=counted & ~finder.outcomes[1],
         sent=counted,
         failed=_significant_failures(finder, by_node, counted),
+        unverified=finder.unverified,
         last_request_us=int(ops.due[own].max()),
     )
     of_side = Outage(0, 0, True) if side.group else side  # A named client's outage is no node's.

@@ -69,7 +69,8 @@ def _recovery_times_of_client(
     """
     ops = units.seen.history
     sent = own & ops.of[kind] & (ops.invoke >= (units.seen.calendar.begins or 0))
-    healthy = UnitRequests(units, sent & ops.ok, sent, sent & ~ops.ok).healthy_periods()
+    unverified = np.zeros(len(ops), bool)
+    healthy = UnitRequests(units, sent & ops.ok, sent, sent & ~ops.ok, unverified).healthy_periods()
     has_recovered = any(since >= heal_us for since, _ in healthy)
     later = own & ops.of[""] & (ops.invoke >= heal_us)
     at_end = later & (ops.due >= int(ops.due[ops.of[""]].max()) - STABLE_US)

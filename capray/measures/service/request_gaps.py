@@ -1,14 +1,21 @@
-"""Measure the gaps between the successes of one unit of requests.
+"""Find the proven length and the upper bound of the outage of one unit of requests.
 
-A unit is a set of requests that is examined together, such as the writes of one side or of one
-named client. capray.measures.service.outages chooses the units. A gap is an upper bound of an
-outage, because it includes the idle time before the first failure and after the last. For named
-clients, for shards and for each node's own client, this module also finds the lower bound that the
-failures and waits prove.
+A unit is a set of requests that is examined together, such as the writes of one side, of one shard
+or of one named client. capray.measures.service.outages chooses the units. One rule applies to all:
+
+- The longest run of failures, or the longest wait for a success, proves an outage.
+- A gap between two successes is an upper bound if a request failed in it, because it includes the
+  idle time before the first failure and after the last.
+- A gap without a failure is an upper bound if the unit is a group that a fault has struck alike,
+  because a time without requests does not show that the group was served.
+- A shard that failed only while its group did recovers with that group. A shard that also failed at
+  another time keeps its own gaps.
 """
 
-from collections.abc import Hashable, Sequence
-from itertools import chain, pairwise
+from bisect import bisect_left, bisect_right
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import chain, groupby, pairwise
+from operator import itemgetter
 from typing import NamedTuple
 
 import numpy as np
@@ -18,12 +25,14 @@ from capray.measures.inputs.history_columns import Flags, Times
 from capray.measures.inputs.phases import Span, span_of, with_latest_ends
 from capray.measures.inputs.request_units import RequestUnits
 from capray.measures.inputs.request_waits import request_ends
-from capray.scenario.fault_kinds import KindsWith
+from capray.measures.inputs.struck_shards import CLOCK_FAULTS, Strikes
 
-CLOCK_FAULTS = KindsWith("only_sets_clock")
+ALWAYS = [(0, NEVER_US)]
 # An outage is resolved if its idle part is at most this time, or this fraction of its length.
 RESOLUTION_US = 1_000_000
 RESOLUTION_FRACTION = 0.1
+# If no request failed or waited, gaps up to this length are reported as no outage.
+UNNOTICED_GAP_US = 2_000_000
 
 
 def is_resolved(idle_us: int, length_us: int) -> bool:
@@ -34,16 +43,17 @@ def is_resolved(idle_us: int, length_us: int) -> bool:
 class Outage(NamedTuple):
     """The longest outage of one kind of request, with its times in microseconds.
 
+    The time from `since` to `until` is an upper bound.
+
     Attributes:
         ended: False if this outage or a shorter one was still going on at the last request. The
             length is then only a lower bound.
         shard: The key or the replicas of the only shard that is known to have had this outage.
         nodes: The equal side or the data centre that had this outage, if not the whole serving side.
-        is_idle: True if no request failed or waited in this time. The length is then only an upper
-            bound, which a higher request rate may lower.
+        is_idle: True if no request failed or waited between `since` and `until`.
         group: The group of the named client that had this outage, or "".
-        proven_us: The longest outage that failures and waits prove. It is None unless the trial
-            has named clients, or the outage is that of a shard.
+        proven_us: The longest outage that failures and waits prove. For the result of
+            `OutageFinder.longest`, it is 0 only if no request failed or waited.
         is_untried: True if the outage has not ended only because its clients did not try again.
         at_most_us: For the slowest node, the longest gap between one node's successes. It is None
             if no success shows that an outage ended.
@@ -56,7 +66,7 @@ class Outage(NamedTuple):
     nodes: frozenset[int] = frozenset()
     is_idle: bool = False
     group: str = ""
-    proven_us: int | None = None
+    proven_us: int = 0
     is_untried: bool = False
     at_most_us: int | None = None
 
@@ -67,11 +77,17 @@ class Outage(NamedTuple):
     @property
     def is_unresolved(self) -> bool:
         """Whether the requests were too sparse to tell how long the outage lasted."""
-        if self.proven_us is None:
-            return self.is_idle
         if not self.ended:
             return self.is_untried
-        return self.is_idle or not is_resolved(self.length_us - self.proven_us, self.length_us)
+        return not (self.proven_us and is_resolved(self.length_us - self.proven_us, self.length_us))
+
+
+class _GroupOutage(NamedTuple):
+    """A time in which a whole group of shards failed, and whether a fault began or ended in it."""
+
+    since: int
+    until: int
+    is_at_fault: bool
 
 
 class _Gaps(NamedTuple):
@@ -90,7 +106,7 @@ class UnitRequests(NamedTuple):
         sent: All requests that were sent after the first fault.
         failed: The sent requests that failed or may have been lost.
         unverified: The acknowledged writes that may or may not have lasted, which are successes for
-            the lower bound. If this is None, no lower bound is computed.
+            the lower bound.
         last_request_us: The time of the last request of this kind in any unit that counts.
     """
 
@@ -98,7 +114,7 @@ class UnitRequests(NamedTuple):
     good: Flags
     sent: Flags
     failed: Flags
-    unverified: Flags | None = None
+    unverified: Flags
     last_request_us: int = 0
 
     def only(self, chosen: Flags, good: Flags) -> UnitRequests:
@@ -145,22 +161,99 @@ class UnitRequests(NamedTuple):
                 periods.append((recovered, until))
         return periods
 
+    def find_outages(
+        self, strikes: Strikes, healthy: Sequence[Span], is_group: bool
+    ) -> Iterator[Outage]:
+        """Yield the longest outage of all requests, of each group of shards, and of each shard.
+
+        `is_group` says that the time without requests during `strikes` counts. That is so unless
+        the requests are those of one client among others. `longest` describes `healthy`.
+        """
+        (_, positions), *shards = self.units.whole_and_shards(np.flatnonzero(self.good | self.sent))
+        periods = sorted(chain(*strikes.values())) if is_group else []
+        yield self.longest(positions, None, healthy, periods)
+        _, numbers = self.units.shards
+        if numbers is None:
+            return
+        of_groups: list[tuple[Flags, _GroupOutage]] = []
+        for struck, periods in strikes.items():
+            for group in self.units.group_shards(struck):
+                own = positions[group.is_member[numbers[positions]]]
+                watched = sorted(periods) if is_group and group.is_struck else []
+                yield self.longest(own, group.shard, healthy, watched)
+                of_groups += [(group.is_member, it) for it in self._group_outages(own, numbers)]
+        for shard, own in shards:
+            of_group = [it for is_member, it in of_groups if is_member[numbers[own[0]]]]
+            yield self.longest(own, shard, [*healthy, *self._shared_outages(own, of_group)])
+
+    def _group_outages(self, positions: Times, shards: Times) -> list[_GroupOutage]:
+        """Return the times in which the whole group of shards with these requests failed.
+
+        Such a time is a gap between the group's successes in which several shards failed, or one
+        did at the start or the end of a fault. It includes the failures of the following second,
+        because clients learn of a recovery at different times. `shards` has each request's shard.
+        """
+        ops, edges = self.units.seen.history, self.units.seen.calendar.edges
+        failed = positions[self.failed[positions]]
+        if not len(failed):
+            return []
+        good = positions[self.good[positions]]
+        starts, ends, _ = self._gaps(positions, ops.due[good], ops.complete[good], ())
+        failed = failed[np.argsort(ops.due[failed], kind="stable")]
+        gaps = np.searchsorted(starts[1:], ops.due[failed], "right").tolist()
+        outages: list[_GroupOutage] = []
+        recovered_us = -NEVER_US
+        for gap, run in groupby(zip(gaps, failed.tolist()), key=itemgetter(0)):
+            if gap == len(good):  # No success has ended this gap.
+                break
+            since, until, failures = int(starts[gap]), int(ends[gap]), [it for _, it in run]
+            is_at_fault = bisect_left(edges, since - RESOLUTION_US) < bisect_right(edges, until)
+            if ops.due[failures[0]] <= recovered_us + RESOLUTION_US:
+                outages[-1] = outages[-1]._replace(until=until)
+            elif is_at_fault or len(set(shards[failures].tolist())) > 1:
+                outages.append(_GroupOutage(since, until, is_at_fault))
+                recovered_us = until
+        return outages
+
+    def _shared_outages(self, positions: Times, of_group: Sequence[_GroupOutage]) -> list[Span]:
+        """Return the outages of a group that explain all failures of one of its shards, if any do.
+
+        `positions` holds the shard's requests. They do not if the shard failed outside those
+        outages, or failed again without a success or a new fault in between.
+        """
+        ops = self.units.seen.history
+        successes = sorted(ops.complete[positions[self.good[positions]]].tolist())
+        shared: list[_GroupOutage] = []
+        for at in sorted(ops.due[positions[self.failed[positions]]].tolist()):
+            if shared and at < shared[-1].until:
+                continue
+            around = [it for it in of_group if it.since <= at < it.until]
+            if not around:
+                return []
+            outage = min(around, key=lambda it: it.until - it.since)
+            has_recovered = not shared or (
+                bisect_left(successes, shared[-1].until) < bisect_right(successes, at)
+            )
+            if not (has_recovered or outage.is_at_fault):
+                return []
+            shared.append(outage)
+        return [(it.since, it.until) for it in shared]
+
     def longest(
         self,
         positions: Times,
         shard: Hashable,
         healthy: Sequence[Span] = (),
-        may_be_idle: bool = False,
+        watched: Sequence[Span] = (),
     ) -> Outage:
         """Return the longest outage among the requests at the given `positions` in the history.
 
-        `shard` names the shard of those requests, or is None if they go to all shards. A single
-        shard can be idle for a long time, so a gap without a failure counts only for as long as a
-        request was waiting. Pass `may_be_idle=True` to apply that rule to requests to all shards
-        too.
+        `shard` names the shard of those requests, or is None if they go to all shards. A gap
+        without a failure counts only for as long as a request was waiting, unless it overlaps one
+        of the sorted periods `watched`.
 
-        `healthy` lists periods in which all shards are assumed to have worked. The start and the
-        end of each count as successes, unless a request was waiting at that moment.
+        `healthy` lists periods at whose start and end other shards vouch for these requests. Both
+        times count as successes, unless a request was waiting at that moment.
         """
         ops = self.units.seen.history
         good, failed = positions[self.good[positions]], positions[self.failed[positions]]
@@ -168,14 +261,16 @@ class UnitRequests(NamedTuple):
         # A request that was sent before a success and failed after it shows no new outage.
         has_failure = np.zeros(len(starts), bool)
         has_failure[np.searchsorted(starts[1:], ops.due[failed], "right")] = True
-        since = starts
-        if shard is not None or may_be_idle:
-            since = np.where(has_failure, starts, waiting)
+        since = np.where(has_failure, starts, waiting)
+        if watched:
+            opens, closes = np.array([*with_latest_ends(watched), (NEVER_US, NEVER_US)], np.int64).T
+            opened = opens[np.searchsorted(closes, starts, "right")]
+            if not has_failure[-1] and opened[-1] < self.last_request_us:
+                ends[-1] = since[-1] = max(int(ends[-1]), self.last_request_us)
+            since = np.minimum(since, np.maximum(starts, opened))
         at = int((ends - since).argmax())
         ended = not has_failure[-1] or self._is_routine(good, failed, int(has_failure[:-1].sum()))
         outage = Outage(int(since[at]), int(ends[at]), ended, shard)
-        if self.unverified is None:
-            return outage
         failed = failed[~self.unverified[failed]]
         if not ended:
             trailing = failed[ops.due[failed] >= starts[-1]]
@@ -183,7 +278,7 @@ class UnitRequests(NamedTuple):
             outage = outage._replace(is_untried=is_untried)
         good = positions[self.good[positions] | self.unverified[positions]]
         first_us, last_us = self.longest_proven(positions, good, failed, healthy)
-        if self.units.clients and last_us - first_us > outage.length_us:
+        if last_us - first_us > outage.length_us:
             outage = outage._replace(since=first_us, until=last_us)
         return outage._replace(proven_us=last_us - first_us)
 

@@ -15,8 +15,16 @@ from capray.common.theme import (
     join_names,
     name_or_count_configurations,
 )
+from capray.explaining.trial.outage import format_range
 from capray.measures.measure import definition_of, phase_of
-from capray.measures.readings import is_of_some_keys, read, times_an_event
+from capray.measures.readings import (
+    CONSUMER_LAG,
+    combine,
+    is_converged_by_workload,
+    is_of_some_keys,
+    read,
+    times_an_event,
+)
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.voters import describe_voters
 from capray.summaries.points.metric_titles import join_titles, title_of, uncapitalize
@@ -47,7 +55,7 @@ class Conditions(NamedTuple):
     Attributes:
         partition: What the partition isolated, how it split the nodes, and whether it flapped.
         period: Which part of a trial the metrics cover.
-        convergence: How many trials did not converge, and for how long they were observed.
+        convergence: How many trials did not converge, or did so only through the workload.
         notes: The numbers of voters and the notes that the policies declare for these trials.
         splits: A phrase for the heading of each label, such as `split 1|4`. There are none unless
             the configurations were split differently at one cluster size.
@@ -236,6 +244,16 @@ def _join_nouns(titles: Iterable[str]) -> str:
 
 
 def _describe_convergence(rows: Sequence[Row]) -> str:
+    sentences = [_describe_divergence(rows)]
+    if unrepaired := list(filter(is_converged_by_workload, rows)):
+        sentences.append(
+            f"In {_name_trials(unrepaired, rows)}, the workload decides the time to converge, "
+            "because only requests repair the replicas."
+        )
+    return " ".join(filter(None, sentences))
+
+
+def _describe_divergence(rows: Sequence[Row]) -> str:
     diverged = [row for row in rows if read(row, "convergence_us").never_ended]
     if not diverged:
         return ""
@@ -245,6 +263,14 @@ def _describe_convergence(rows: Sequence[Row]) -> str:
         return f"{text} by the end."
     span = " to ".join(dict.fromkeys(map(format_duration, (times_us[0], times_us[-1]))))
     return f"{text} when the observation ended, {span} after the last fault healed."
+
+
+def describe_consumer_lag(rows: Sequence[Row]) -> str:
+    """Return sentences on the longest consumer lag of these trials, or "" if they had none."""
+    lag = combine((read(row, CONSUMER_LAG) for row in rows if row.get(CONSUMER_LAG)), max)
+    if lag.position is None:
+        return ""
+    return f"An empty poll of a log is not a stale read. Consumer lag reached {format_range(lag)}."
 
 
 def describe_outages_of_some_keys(rows: Sequence[Row], columns: Iterable[str]) -> str:

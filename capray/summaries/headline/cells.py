@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from statistics import fmean
 
 from capray.common.theme import format_duration, percent
+from capray.measures.promises import NOT_PROMISED
 from capray.summaries.captions.mean_text import format_mean_count
 from capray.summaries.captions.unsettled_trials import mark_growth
 from capray.summaries.headline.sentences import describe_cluster_and_workload
@@ -23,10 +24,10 @@ def format_stale_reads(configuration: DatabaseSummary) -> str:
         return mark_growth(
             percent(fmean(configuration.stale_shares)), configuration.may_miss_stale_reads
         )
-    return (
-        f"{format_duration(configuration.consumer_lag_us)} lag"
-        if configuration.consumer_lag_us
-        else "n/a"
+    if not configuration.consumer_lag_us:
+        return "n/a"
+    return mark_growth(
+        f"{format_duration(configuration.consumer_lag_us)} lag", configuration.is_lag_a_bound
     )
 
 
@@ -51,14 +52,11 @@ def format_loss_in_figure(configuration: DatabaseSummary, as_rpo: bool) -> str:
     """
     if not as_rpo or not (configuration.lost_counts or configuration.overwrites):
         return format_lost_writes(configuration)
+    is_bound = configuration.can_lose_more or configuration.is_rpo_a_bound
     if configuration.lost_writes:
         seconds = format_mean_count(max(1, fmean(configuration.lost_times_us)) / 1e6)
-        return mark_growth(f"{seconds} s", configuration.can_lose_more)
-    return (
-        "overwritten"
-        if configuration.overwrites
-        else mark_growth("0 s", configuration.can_lose_more)
-    )
+        return mark_growth(f"{seconds} s", is_bound)
+    return "overwritten" if configuration.overwrites else mark_growth("0 s", is_bound)
 
 
 def has_rpo(configurations: Iterable[DatabaseSummary]) -> bool:
@@ -79,13 +77,13 @@ def format_overwritten_count(configuration: DatabaseSummary) -> str:
 def format_verdict(configuration: DatabaseSummary) -> str:
     """Return the text of a configuration's "Linearizable" column.
 
-    It is `yes` if every trial was linearizable, and `no` if any trial was not. Otherwise it is
-    `unknown`, or `not checked` if no trial has a verdict.
+    It is `no` if any trial was not linearizable. If every trial was, it is `yes` or `not promised`.
+    Otherwise it is `unknown`, or `not checked` if no trial has a verdict.
     """
     if configuration.linearizable < configuration.checked:
         return "no"
     if configuration.checked == configuration.trials:
-        return "yes"
+        return "yes" if configuration.is_promised else NOT_PROMISED
     return "unknown" if configuration.checked else NOT_CHECKED
 
 
@@ -101,7 +99,7 @@ def list_results(configuration: DatabaseSummary, as_rpo: bool = False) -> str:
         parts.append(format_stale_reads(configuration))
     if configuration.linearizable < configuration.checked:
         parts.append("not linearizable")
-    elif configuration.checked == configuration.trials:
+    elif format_verdict(configuration) == "yes":
         parts.append("linearizable")
     else:
         parts.append(f"linearizability {format_verdict(configuration)}")
@@ -127,7 +125,8 @@ def describe_figure(summary: PartitionSummary, has_real: bool) -> Iterator[str]:
     configurations = summary.configurations
     yield describe_cluster_and_workload(summary)
     if not has_rpo(configurations) or any(
-        it.can_lose_more or it.may_miss_stale_reads for it in configurations
+        it.can_lose_more or it.may_miss_stale_reads or it.is_rpo_a_bound or it.is_lag_a_bound
+        for it in configurations
     ):
         yield from explain_growth_mark(configurations)  # The RPO has no count of overwrites.
     fewest, most = (
@@ -139,7 +138,7 @@ def describe_figure(summary: PartitionSummary, has_real: bool) -> Iterator[str]:
     if has_real:
         yield "Each diamond is one trial on real servers."
     if any(
-        configuration.lost_writes and format_verdict(configuration) == "yes"
+        configuration.lost_writes and configuration.linearizable == configuration.trials
         for configuration in configurations
     ):
         yield "A trial that loses writes is still linearizable if no read exposes the loss."

@@ -6,6 +6,7 @@ The terminal, the report and the README put these sentences below their tables.
 from collections.abc import Callable, Iterator, Sequence
 
 from capray.common.theme import bracket_qualifier, name_or_count_configurations, percent
+from capray.measures.definition import Anomaly
 from capray.measures.readings import GROWTH_NOTE
 from capray.summaries.headline.summary_by_database import TWO, DatabaseSummary
 
@@ -50,14 +51,21 @@ def describe_hidden_results(configurations: Sequence[DatabaseSummary]) -> Iterat
     for reason in dict.fromkeys(
         it.why_loss_is_unknown for it in configurations if it.why_loss_is_unknown
     ):
-        names = _list_names([it for it in configurations if it.why_loss_is_unknown == reason])
-        yield f"Lost writes are unknown for {names}, because {reason}."
+        own = [it for it in configurations if it.why_loss_is_unknown == reason]
+        has_loss = any(Anomaly.LOST_WRITES in it.anomalies for it in own)
+        extent = "were not counted" if has_loss else "are unknown"
+        yield f"Lost writes {extent} for {_list_names(own)}, because {reason}."
 
 
 def explain_growth_mark(configurations: Sequence[DatabaseSummary]) -> Iterator[str]:
     """Yield the sentence that explains the `+` after a lower bound, if any number has that mark."""
     if any(
-        it.can_lose_more or it.can_discard_more or it.may_miss_stale_reads for it in configurations
+        it.can_lose_more
+        or it.can_discard_more
+        or it.may_miss_stale_reads
+        or it.is_rpo_a_bound
+        or it.is_lag_a_bound
+        for it in configurations
     ):
         yield GROWTH_NOTE
 

@@ -17,7 +17,8 @@ from capray.common.plain_data import Row
 from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
-from capray.measures.readings import is_unsettled
+from capray.measures.promises import Promise, lacks_promise
+from capray.measures.readings import CONSUMER_LAG, RPO, is_unsettled
 from capray.summaries.captions.conditions import Conditions, describe_conditions
 from capray.summaries.captions.sweep_verdict import describe_sweep_verdict
 from capray.summaries.captions.unsettled_trials import (
@@ -80,12 +81,13 @@ GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point o
 )
 ELSEWHERE = "Inconsistent in other trials"
 UNCHECKED = "No anomaly found, linearizability unknown"
+UNPROMISED = "No anomaly found, linearizability not promised"
 TOO_FEW = "Too few requests to judge"
 NO_RESULT = "Did not work even without a fault"
 GROUP_OF = {kind.group: kind.group.value.capitalize() for kind in Anomaly}
 GROUP_OF[Anomaly.STALE_READS.group] = TWO
 # The headings of figures and of the terminal's table, in their order.
-HEADINGS = (*GROUP_OF.values(), ELSEWHERE, ONE, BOTH, UNCHECKED, TOO_FEW, NO_RESULT)
+HEADINGS = (*GROUP_OF.values(), ELSEWHERE, ONE, BOTH, UNPROMISED, UNCHECKED, TOO_FEW, NO_RESULT)
 NONE_DID, THEOREM = "no configuration.", "The CAP theorem predicts this."
 
 
@@ -137,6 +139,9 @@ class DatabaseSummary(NamedTuple):
     has_any_stale_read: bool = False  # Whether a read was stale at any time of a trial.
     why_loss_is_unknown: str = ""  # The reason, if no trial has a count of lost writes.
     can_lose_more: bool = False  # Whether an unsettled trial could still have lost writes.
+    is_rpo_a_bound: bool = False  # Whether the RPO is only a lower bound in some trial.
+    is_lag_a_bound: bool = False  # The same for the consumer lag.
+    is_promised: bool = True  # Whether it promises linearizability under these faults.
     can_discard_more: bool = False  # The same for the writes that last-write-wins discarded.
     may_miss_stale_reads: bool = False  # Whether the stale reads are only a lower bound.
     can_lose_sooner: bool = False  # The same for a partition shorter than `first_loss_us`.
@@ -177,8 +182,8 @@ class DatabaseSummary(NamedTuple):
     def heading(self) -> str:
         """The entry of `HEADINGS` under which the configuration is listed.
 
-        The configuration is listed as consistent only if all trials of this point were checked, and
-        none of its trials in the whole sweep had an anomaly.
+        The configuration is listed as consistent only if it promises linearizability, all trials of
+        this point were checked, and none of its trials in the whole sweep had an anomaly.
         """
         if self.truth is False:
             return self.group
@@ -188,7 +193,9 @@ class DatabaseSummary(NamedTuple):
             return TOO_FEW
         if self.has_hidden_anomalies:
             return ELSEWHERE
-        return self.group if self.is_linearizable else UNCHECKED
+        if not self.is_linearizable:
+            return UNCHECKED
+        return self.group if self.is_promised else UNPROMISED
 
     @property
     def is_linearizable(self) -> bool:
@@ -510,6 +517,9 @@ def _add_caveats(configuration: DatabaseSummary, rows: Sequence[Row]) -> Databas
     return configuration._replace(
         missing=_describe_omitted_trials(configuration),
         can_lose_more=bool(configuration.lost_counts) and can_grow(rows, "lost_writes"),
+        is_rpo_a_bound=bool(configuration.lost_times_us) and can_grow(rows, RPO),
+        is_lag_a_bound=can_grow(rows, CONSUMER_LAG),
+        is_promised=not any(lacks_promise(row, Promise.LINEARIZABILITY) for row in rows),
         may_miss_stale_reads=bool(configuration.stale_shares) and can_grow(rows, STALE_COLUMNS[0]),
         can_discard_more=configuration.overwrites and can_grow(rows, "discarded_writes"),
     )

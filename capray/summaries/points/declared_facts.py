@@ -1,12 +1,8 @@
 """Read the facts about a configuration that its sweep declares, and that result rows lack."""
 
-from collections.abc import Sequence
-
-from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
 from capray.errors import InputError
 from capray.measures.directions import DECLARATION_SUFFIX
-from capray.measures.findings import is_linearizable
 from capray.policies import POLICIES
 from capray.scenario.scenario import Scenario
 from capray.sweep.grid import sweep_from_manifest
@@ -67,20 +63,6 @@ def count_log_leaders(manifest: Manifest | None, row: Row) -> int:
     if row.get("consumer_lag_us") is None or not (scenario := _built_in_scenario(manifest, row)):
         return 0
     return len({scenario.placement(f"k{key}")[0] for key in range(scenario.workload.keys)})
-
-
-def find_unpromised_linearizability(rows: Sequence[Row], manifest: Manifest) -> list[Row]:
-    """Return the linearizable trials of built-in policies that do not promise linearizability."""
-    alike: dict[tuple[str, int, bool], list[Row]] = {}
-    for row in filter(is_linearizable, rows):
-        alike.setdefault((row["label"], row["nodes"], bool(row["duration_us"])), []).append(row)
-    return [
-        row
-        for trials in alike.values()
-        if (scenario := _built_in_scenario(manifest, trials[0]))
-        and not AddonHook.PROMISES_LINEARIZABILITY.load()(scenario)
-        for row in trials
-    ]
 
 
 def _built_in_scenario(manifest: Manifest | None, row: Row) -> Scenario | None:

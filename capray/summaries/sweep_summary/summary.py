@@ -14,15 +14,18 @@ from capray.common.plain_data import Row
 from capray.common.theme import (
     bracket_qualifier,
     format_count,
-    format_duration,
     name_or_count_configurations,
 )
-from capray.explaining.trial.fault_caveats import FEWER_KEYS
 from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, has_trivial_verdict
+from capray.measures.promises import NOT_PROMISED
 from capray.measures.readings import NO_VALUE, OMISSION_MARK, Doubt, explain_bounds, read
-from capray.summaries.captions.conditions import describe_conditions, describe_outages_of_some_keys
+from capray.summaries.captions.conditions import (
+    describe_conditions,
+    describe_consumer_lag,
+    describe_outages_of_some_keys,
+)
 from capray.summaries.captions.sweep_verdict import describe_sweep_verdict, is_fully_checked
 from capray.summaries.captions.unsettled_trials import (
     describe_unsettled_trials,
@@ -37,7 +40,6 @@ from capray.summaries.points.applicability import LEAST_REQUESTS, has_few_reques
 from capray.summaries.points.declared_facts import (
     find_cap_examples,
     find_named_columns,
-    find_unpromised_linearizability,
 )
 from capray.summaries.points.metric_titles import join_titles, title_of, uncapitalize
 from capray.summaries.points.partition_sides import SIDES
@@ -131,7 +133,6 @@ def summarize_sweep(
         describe_outages_of_some_keys(
             [row for trials in listed for row in trials], (it.metric for it in table.results)
         ),
-        _describe_unpromised_linearizability(rows, names, manifest),
         conditions.convergence,
         warn_of_jumps_in_table(it for it in listed if it[0]["label"] not in without_tcp),
         # The observers' outage follows the number of voters, with which the notes begin.
@@ -297,22 +298,6 @@ def _describe_anomaly(kind: Anomaly, some: Sequence[Row], rows: Sequence[Row], n
     return f"{_list_names(some, names)} {predicate} in {len(some):,} of {total}."
 
 
-def _describe_unpromised_linearizability(
-    rows: Sequence[Row], names: Names, manifest: Manifest
-) -> str:
-    """Return a warning if trials were linearizable although their policies do not promise that."""
-    lucky = find_unpromised_linearizability(rows, manifest)
-    if not lucky:
-        return ""
-    labels = {row["label"] for row in lucky}
-    total = format_count(sum(row["label"] in labels for row in rows), "trial")
-    was, does = ("was", "does") if len(labels) == 1 else ("were", "do")
-    return (
-        f"{_list_names(lucky, names)} {was} linearizable in {len(lucky):,} of {total}, but {does} "
-        f"not promise that. {FEWER_KEYS}"
-    )
-
-
 def _list_names(rows: Sequence[Row], names: Names) -> str:
     own = [bracket_qualifier(names[label]) for label in dict.fromkeys(it["label"] for it in rows)]
     return name_or_count_configurations(own)
@@ -331,7 +316,11 @@ def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -
         if reason := _explain_unknown_loss(row):
             by_reason.setdefault(reason, []).append(row)
     for reason, own in by_reason.items():
-        extent = "unknown" if all(it.get("lost_writes") is None for it in own) else "a lower bound"
+        is_counted = any(
+            it.get("lost_writes") is not None or Anomaly.LOST_WRITES in findings_of(it).anomalies
+            for it in own
+        )
+        extent = "a lower bound" if is_counted else "unknown"
         yield f"Lost writes are {extent} for {_list_names(own, names)}, because {reason}."
     if any(map(has_few_requests, points)):
         yield f"Fewer than {LEAST_REQUESTS} requests per trial are too few to judge availability."
@@ -340,9 +329,8 @@ def _describe_limits(points: Sequence[Trials], names: Names, deadline_us: int) -
             "If a partition was no longer than the clients' timeout, some requests succeeded only "
             "after it had healed."
         )
-    if lag_us := max(row.get("consumer_lag_us") or 0 for row in rows):
-        lag = format_duration(lag_us)
-        yield f"An empty poll of a log is not a stale read. Consumer lag reached {lag}."
+    if lag := describe_consumer_lag(rows):
+        yield lag
 
 
 def _explain_unknown_loss(row: Row) -> str:
@@ -369,6 +357,8 @@ def _explain_cells(table: PointTable, effects: Sequence[PointTable]) -> Iterator
     if omitted := {cell.reading.omitted for cell in cells} - {0}:
         count = ("up to " if len(omitted) > 1 else "") + format_count(max(omitted), "trial")
         yield f"A value with {OMISSION_MARK} omits {count} in which it is unknown."
+    if any(cell.text == NOT_PROMISED for cell in cells):
+        yield f'"{NOT_PROMISED.capitalize()}" means that no violation was seen, but one can occur.'
     if any(cell.text == NO_VALUE for cell in cells):
         yield f"A value of {NO_VALUE} was not measured or not checked."
 

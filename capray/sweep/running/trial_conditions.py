@@ -15,6 +15,7 @@ what its other columns prove.
 from collections.abc import Iterator
 from functools import lru_cache
 
+from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
 from capray.measures.consistency.convergence import observed_after_heal_us
 from capray.policies.profiles import registered_profile
@@ -38,7 +39,7 @@ def condition_columns(scenario: Scenario, record: Record) -> Row:
     """Return the result columns that describe the conditions under which a trial ran.
 
     They hold the sizes of its partitions' sides, the flapping period, the time observed after the
-    heal, and the policy's notes. `CONDITION_COLUMNS` lists their names.
+    heal, the policy's notes and the promises that it lacks. `CONDITION_COLUMNS` lists their names.
     """
     splits = dict.fromkeys(
         format_split(sizes_of_separated_sides(fault.groups, fault.blocked)) or PARTIAL
@@ -58,6 +59,7 @@ def condition_columns(scenario: Scenario, record: Record) -> Row:
         "condition_flapping_us": next(periods_us, None),
         "condition_observed_us": observed_after_heal_us(record),
         "condition_notes": " ".join(notes) or None,
+        **AddonHook.PROMISE_COLUMNS.load()(scenario),
     }
 
 

@@ -31,6 +31,9 @@ class Guarantees(DatabaseGuarantees):
     replica_claims = ("same-write-order",)
     survives_minority_loss = True
 
+    def repairs_replicas(self, settings: AbdSettings) -> bool:
+        return False
+
     def for_settings(
         self, closest: PromiseEntry, settings: AbdSettings, nodes: int
     ) -> PromiseEntry:

@@ -84,6 +84,9 @@ class Guarantees(DatabaseGuarantees):
     # With internode_timeout, a node drops messages that are too old by its own wall clock.
     excluded_faults = ("skew",)
 
+    def repairs_replicas(self, settings: CassandraSettings) -> bool:
+        return settings.hinted_handoff or bool(settings.anti_entropy_interval_us)
+
     def for_settings(
         self, closest: PromiseEntry, settings: CassandraSettings, nodes: int
     ) -> PromiseEntry:
@@ -149,7 +152,9 @@ def _quorum_guarantees(settings: CassandraSettings, nodes: int) -> PromiseEntry:
     if settings.read_consistency in SERIAL_LEVELS:
         # Paxos proposers preempt each other, as in the final reads that all nodes send at once.
         contended = ("responsive", "tolerates-clock-skew")
-        return PromiseEntry(AT_SERIAL.name, AT_SERIAL.claims, unclaimed=contended)
+        # Any other write is ordered by its timestamp.
+        documented = AT_SERIAL if settings.write_consistency in SERIAL_LEVELS else AT_QUORUM
+        return PromiseEntry(documented.name, documented.claims, unclaimed=contended)
     factors = settings.factors(nodes)
     reads_overlap = 2 * block_for(settings.read_consistency, factors) > sum(factors)
     is_monotonic = settings.read_repair == "blocking" and reads_overlap

@@ -35,6 +35,9 @@ DOCUMENTED = (
 class Guarantees(DatabaseGuarantees):
     documented = DOCUMENTED
 
+    def repairs_replicas(self, settings: DynamoSettings) -> bool:
+        return settings.sloppy_quorum or bool(settings.anti_entropy_interval_us)
+
     def for_settings(
         self, closest: PromiseEntry, settings: DynamoSettings, nodes: int
     ) -> PromiseEntry:

@@ -88,10 +88,12 @@ class Guarantees(DatabaseGuarantees):
         claims = dict(closest.claims)
         if settings.standby_reads and closest.name == ONE_SERVER.name:
             claims = dict(STANDBY_READS.claims)
+        with_failover = ASYNCHRONOUS if settings.names is None else SYNCHRONOUS
         if settings.promotion == "automatic" and closest.name == ONE_SERVER.name:
             # With `standbys`, the single server can be the closest, although it has no failover.
-            with_failover = ASYNCHRONOUS if settings.names is None else SYNCHRONOUS
             claims = dict(with_failover.claims)
+        if settings.promote_at_us:  # The operator promotes the standby whatever the fault is.
+            claims = {OTHER_FAULTS: with_failover.claims[OTHER_FAULTS]}
         if commit in ("off", "local", "remote_write") and claims[OTHER_FAULTS].level == "none":
             claims[OTHER_FAULTS] = loses
         if commit == "off" or not settings.fsync:

@@ -35,6 +35,7 @@ from capray.commands.terminal.run_output.seeds_summary import (
 from capray.commands.terminal.run_output.story_summary import incident_of, raise_if_unexpected
 from capray.commands.terminal.run_output.trial_text import list_setup
 from capray.commands.terminal.wrap_and_progress import print_wrapped, show_progress_line
+from capray.common.addon_hooks import AddonHook
 from capray.common.theme import format_count
 from capray.errors import InputError, TrialFailure, TrialsFailed, invalid_value, refused_because
 from capray.explaining.trial.fault_caveats import describe_lasting_effects, fault_notes
@@ -141,6 +142,7 @@ def _measure_trial(
 ) -> SeededTrial:
     """Reduce a trial's record to what the summary needs."""
     measurement = measure(record)
+    measurement |= AddonHook.PROMISE_COLUMNS.load()(scenario)
     custom = compute_user_measures(request.measures, record, measurement)
     measurement |= custom
     if request.constraints:

@@ -15,6 +15,7 @@ from capray.common.theme import format_count, format_duration, percent
 from capray.measures.conditions import contradicting_column
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, unit_of
+from capray.measures.promises import NOT_PROMISED, Promise, lacks_promise
 from capray.measures.readings import (
     IN_SENTENCE,
     IN_SENTENCE_AS_LENGTH,
@@ -87,6 +88,7 @@ class MetricOverSeeds(NamedTuple):
     column: str
     readings: dict[int, Reading]
     worst_seed: int | None
+    is_promised: bool = True  # Whether the configuration promises linearizability.
 
     @property
     def values(self) -> dict[int, float]:
@@ -120,7 +122,7 @@ class MetricOverSeeds(NamedTuple):
         if self.column.endswith("_us"):
             return format_duration(value) if value else "0 s"
         if self.column == "linearizable":
-            return "yes" if value == 1 else "no"
+            return "no" if value != 1 else "yes" if self.is_promised else NOT_PROMISED
         if unit_of(self.column) == "share":
             return percent(value)
         return f"{value:,.0f}" if value == int(value) or abs(value) >= 1000 else f"{value:.4g}"
@@ -161,7 +163,8 @@ def _summarize(trials: Sequence[SeededTrial], constraint: Constraint) -> MetricO
         return {"<=": excess, ">=": -excess}.get(constraint.sign, abs(excess))
 
     worst_seed = max(values, key=badness, default=None) if constraint.sign else None
-    return metric._replace(worst_seed=worst_seed)
+    is_promised = not lacks_promise(trials[0].measurement, Promise.LINEARIZABILITY)
+    return metric._replace(worst_seed=worst_seed, is_promised=is_promised)
 
 
 def list_seeds(seeds: Sequence[int]) -> str:
@@ -226,6 +229,8 @@ def _headline(
         yield f"The write outage never ended in {format_count(never, 'trial')}."
     elif unknown := sum(it.kind is Kind.UNKNOWN for it in readings):
         yield f"The write outage is unknown in {format_count(unknown, 'trial')}."
+    elif all(it.is_no_outage for it in readings):
+        yield "There was no write outage."
     else:
         typical, worst = (outage.word(it, IN_SENTENCE) for it in (median, max))
         yield f"The median write outage was {typical}, and the longest {worst}."
@@ -289,7 +294,7 @@ def _row(metric: MetricOverSeeds) -> tuple[str, ...]:
         return metric.name, low
     worst = "" if metric.worst_seed is None else str(metric.worst_seed)
     if metric.column == "linearizable":
-        return metric.name, "", f"yes in {sum(map(bool, values))} of {len(values)}", worst
+        return metric.name, "", f"no in {values.count(0)} of {len(values)}", worst
     return metric.name, metric.word(median), f"{low} to {high}", worst
 
 

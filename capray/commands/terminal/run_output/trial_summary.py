@@ -24,7 +24,6 @@ from capray.errors import show_us
 from capray.explaining.trial.fault_caveats import (
     describe_disk_stalls,
     describe_lasting_effects,
-    describe_unpromised_linearizability,
     describe_untriggered_faults,
     extract_fault_details,
     fault_notes,
@@ -98,7 +97,6 @@ def print_trial_summary(
     ascii = not can_encode(console.encoding, terminal_symbol("stale"))
     measurement = answer["measurement"]
     notes += summarize_transactions(measurement)
-    notes += describe_unpromised_linearizability(scenario, measurement) if scenario else []
     page = NO_PAGE if out is None else f"Report: {out / 'report.html'}"
     layout = columns(), ascii, page
     for line in format_trial_table(trial, name, record, measurement, notes, *layout, scenario):

@@ -10,7 +10,7 @@ from capray.commands.terminal.run_output.planned_stops_text import (
     list_stop_assumptions,
     list_stop_results,
 )
-from capray.common.theme import format_count, format_duration
+from capray.common.theme import format_count
 from capray.errors import show_us
 from capray.explaining.trial.fault_caveats import describe_disk_stalls, extract_fault_details
 from capray.explaining.trial.faults import FaultDetails, format_seconds
@@ -22,12 +22,12 @@ from capray.explaining.trial.headline import (
     list_verdicts,
     name_fault,
 )
-from capray.explaining.trial.outage import describe_outage
+from capray.explaining.trial.outage import describe_outage, format_range
 from capray.explaining.trial.placements import describe_placements, name_zones
 from capray.explaining.trial.request_tallies import OutcomeRow
 from capray.explaining.trial.summary import TrialSummary
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.readings import NEVER, read
+from capray.measures.readings import CONSUMER_LAG, NEVER, RPO, read
 from capray.measures.side_names import (
     name_nodes,
     name_side_by_nodes,
@@ -182,7 +182,9 @@ def list_key_metrics(
     pairs = list(_list_failures(measurement))
     pairs += list_verdicts(trial, record, measurement)
     if record.faults and read(measurement, "lost_writes").high == 0:
-        pairs.append(("Data loss", "no acknowledged write was lost in this trial"))
+        doubt = read(measurement, RPO).reason
+        text = "no acknowledged write was lost in this trial"
+        pairs.append(("Data loss", f"{text}, but {doubt}" if doubt else text))
     if unread := sum(request.unread for request in trial.requests):
         pairs.append(("Lost updates", f"{unread:,} overwritten by clients that had not read them"))
     pairs += _list_outages(trial, record, measurement)
@@ -255,5 +257,5 @@ def _list_outages(trial: TrialSummary, record: Record, measurement: Measurement)
                 describe_outage(record, kind, outage, trial.outages, slower_node),
             )
             shown_us = length_us
-    if (lag_us := measurement.get("consumer_lag_us") or 0) >= LONG_US:
-        yield "Consumer lag", f"up to {format_duration(lag_us)}"
+    if ((lag := read(measurement, CONSUMER_LAG)).position or 0) >= LONG_US:
+        yield "Consumer lag", format_range(lag)
