@@ -47,7 +47,14 @@ from capray.reports.export.result_files import refuse_file_of_results, write_num
 from capray.reports.export.svg_conversion import POINT
 from capray.reports.pages.curves_html import curves_as_page
 from capray.reports.pages.plot_page import PLOT_PAGE
-from capray.summaries.curves.axes import CONFIGURATION, dimension_name, line_label, select_trials
+from capray.summaries.curves.about_axes import list_keys, read_abouts
+from capray.summaries.curves.axes import (
+    CONFIGURATION,
+    choose_overlaid_settings,
+    dimension_name,
+    line_label,
+    select_trials,
+)
 from capray.summaries.curves.correction_notes import note_corrections
 from capray.summaries.curves.headings import title_for
 from capray.summaries.curves.metric_paths import MetricPaths, build_metric_paths
@@ -223,7 +230,7 @@ class _Options(TypedDict, total=False):
     font: str
     overlay: bool | None
     x: str
-    by: str
+    by: str | Sequence[str]
     where: Mapping[str, object]
     statistic: str
     height: float
@@ -247,7 +254,7 @@ def plot_curves(
     font: str = "",
     overlay: bool | None = None,
     x: str = "",
-    by: str = "",
+    by: str | Sequence[str] = "",
     where: Mapping[str, object] = {},
     statistic: str = "mean",
     height: float = 0,
@@ -260,6 +267,8 @@ def plot_curves(
 
     A line of 20 or more points has small markers, and a band for its intervals. No line joins times
     after the heal, such as the time to converge, if the partition durations are far apart.
+
+    If each configuration has only one point, it gets a horizontal row with its values.
 
     Several results become the further axis `result`, whose lines share their panels. Configurations
     are overlaid if they have the same label, or if each result has only one. Trials on real servers
@@ -279,8 +288,8 @@ def plot_curves(
             `.png` need the optional extra `png`.
         metrics: The result columns to plot. By default, each configuration gets a row with the
             availability of each side of the partition, stale reads and lost writes, and the time
-            to converge if the replicas of some trial did not converge. The sweep's `measures`
-            follow. A metric for which no trial has a value is left out with a note, unless no other
+            to converge. The sweep's `measures` follow.
+            A metric for which no trial has a value is left out with a note, unless no other
             remains. `linearizable` is drawn as the fraction of the trials that were linearizable.
         labels: The configurations to plot. By default, all configurations are plotted.
         title: The title of the figure.
@@ -292,11 +301,13 @@ def plot_curves(
         overlay: Whether the configurations share their panels instead of having a row each. By
             default they do if `metrics` is given and there are at most six configurations. If the
             sweep is a full grid of two axes, however, the lines stand for the second axis unless
-            `overlay` is true.
-        x: The horizontal axis: `duration`, `nodes`, a name in `Grid.over` or a metric.
-        by: The axis whose values become the lines, or `configuration`.
-        where: The points to plot, as a value or a list of values for some axes. An example is
-            `{"nodes": 5, "duration": ["10s", "20s"]}`.
+            `overlay` is true. For a single configuration, it overlays all swept settings.
+        x: The horizontal axis: `duration`, `nodes`, a name in `Grid.over`, a key of `Variant.about`
+            or a metric. With `configuration`, each point gets a horizontal row.
+        by: The axis or the key of `about` whose values become the lines, or `configuration`. With a
+            list of these, each combination gets a line. Above rows, the values become headings.
+        where: The points to plot, as a value or a list of values for some axes or keys of `about`.
+            An example is `{"nodes": 5, "duration": ["10s", "20s"]}`.
         statistic: What every point shows: the `mean` with its 95% confidence interval, or the
             `median` with the range.
         height: The height of a picture in points. The panels adapt, and the text keeps its size.
@@ -317,6 +328,9 @@ def plot_curves(
         require_figure_format(Path(path), width, font, height)
     metrics = as_list("metrics", metrics)
     labels = as_list("labels", labels)
+    by = ",".join(map(str, as_list("by", by)))
+    if overlay not in (None, True, False):
+        raise invalid_value("overlay", overlay, "True or False")
     if isinstance(results, Iterator):
         results = list(results)
     curves = load_curves(
@@ -492,7 +506,7 @@ def load_curves(
     selected = [row for row in rows if not labels or line_label(row) in labels]
     shown = [(it.rows, it.manifest) for it in several] or [(selected, manifest)]
     chosen = with_all_clients([require_metric(name, rows) for name in metrics], selected)
-    horizontal = _find_horizontal_metric(x, rows)
+    horizontal = _find_horizontal_metric(x, rows, manifest)
     if several and (horizontal or (by and by != "result")):
         rows = separate_configurations(rows)
     for metric in filter(None, (*chosen, horizontal)):
@@ -506,6 +520,7 @@ def load_curves(
         paths = build_metric_paths(rows, manifest, horizontal, chosen, labels, overlay, statistic)
         titled = paths._replace(title=title or paths.title)
         return note_corrections(_note_omitted_metrics(titled, chosen), shown)
+    by = by or (choose_overlaid_settings(selected, x) if overlay and x != CONFIGURATION else "")
     curves = build_curves(rows, manifest, chosen, title, labels, overlay, x, by, statistic)
     if not curves.panels:
         columns = ", ".join(metrics) or AVAILABILITY.column
@@ -577,13 +592,14 @@ def _note_omitted_metrics(curves: Curves, chosen: Sequence[Metric]) -> Curves:
     )
 
 
-def _find_horizontal_metric(x: str, rows: Sequence[Row]) -> Metric | None:
+def _find_horizontal_metric(x: str, rows: Sequence[Row], manifest: Manifest) -> Metric | None:
     """Return the metric that `x` names, or None if `x` is empty or names an axis of the sweep."""
     if not x:
         return None
     axes = [dimension.name for dimension in find_dimensions(rows)]
+    axes += [CONFIGURATION, *list_keys(read_abouts(rows, manifest))]
     typed = dimension_name(x)
-    if typed in axes:
+    if typed in axes or x in axes:
         return None
     try:
         return require_metric(str(x), rows)

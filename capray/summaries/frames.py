@@ -18,7 +18,7 @@ from capray.summaries.captions.mean_text import format_mean_of_rows
 from capray.summaries.curves.axes import select_trials
 from capray.summaries.curves.named_metrics import require_metric
 from capray.summaries.points.about import about_of, format_about_value
-from capray.summaries.points.curve_points import summarize_point
+from capray.summaries.points.curve_points import summarize_for_table
 from capray.summaries.points.metric_titles import OWN_TITLES, stored_descriptions, title_of
 from capray.summaries.points.plot_series import expand_columns, normalize_rows, sort_rows
 from capray.summaries.sweep_summary.point_table import group_trials_by_point
@@ -70,7 +70,7 @@ def summarize_results(results: Results, metrics: Sequence[str], where: Where) ->
 
 def _summarize(trials: Sequence[Row], column: str) -> Row:
     """Return the statistics of one metric at one point, with no `mean` unless it is exact."""
-    summary = summarize_point(trials, column)
+    summary = summarize_for_table(trials, column)
     kind = summary.reading.kind
     cells: Row = {
         "trials": len(summary.values) if summary.mean else 0,

@@ -13,6 +13,7 @@ from capray.measures.measure import definition_of, unknown_metric
 from capray.measures.readings import IN_SENTENCE, NO_VALUE, Kind, Reading, read, word
 from capray.summaries.captions.unsettled_trials import can_grow
 from capray.summaries.points.applicability import stale_reads_apply
+from capray.summaries.points.curve_points import is_true_or_false
 from capray.summaries.points.plot_series import read_point
 
 if TYPE_CHECKING:
@@ -72,9 +73,15 @@ def format_mean_of_rows(rows: Sequence[Row], column: str, mean: Reading | None =
     is_about_staleness = anomaly_kind_of(column) is Anomaly.STALE_READS
     if is_about_staleness and not (mean.position or stale_reads_apply(rows)):
         return NO_VALUE
-    format_number = format_mean_count if definition_of(column) else format_custom_number
-    formats = {"us": format_mean_time, "share": percent, "count": format_number}
-    return word(mean, formats.get(unit_of(column), percent), IN_SCRIPT)
+    how = "share" if is_true_or_false(rows, column) else unit_of(column)
+    return word(mean, lambda number: format_number(number, column, how), IN_SCRIPT)
+
+
+def format_number(number: float, column: str, how: str) -> str:
+    """Format a mean of the metric `column`, which is a time (`us`), a `count` or else a fraction."""
+    if how == "count":
+        return format_mean_count(number) if definition_of(column) else format_custom_number(number)
+    return format_mean_time(number) if how == "us" else percent(number)
 
 
 def format_mean_time(time_us: float) -> str:

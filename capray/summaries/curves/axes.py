@@ -21,6 +21,7 @@ from capray.summaries.points.curve_dimensions import (
     RESULT,
     Dimension,
     Tick,
+    combine_dimensions,
     find_dimensions,
     result_name,
 )
@@ -30,6 +31,8 @@ from capray.sweep.user_measures import AXIS_PREFIX
 
 __all__ = ["DURATION", "NODES", "Tick"]
 CONFIGURATION = "configuration"  # The value of `by` that gives each configuration a line.
+# The column with the label and the name that a figure gives a trial's group of configurations.
+GROUP = "group of configurations"
 LABEL = "label"  # The key of `where` that selects configurations.
 
 
@@ -96,6 +99,8 @@ class Arrangement(NamedTuple):
 
 def line_label(row: Row) -> str:
     """Return the label under which a figure shows the row's configuration."""
+    if GROUP in row:
+        return str(row[GROUP][0])
     return row[RESULT].shared_label if RESULT in row else own_line_label(row)
 
 
@@ -132,12 +137,18 @@ def distinct_trials(axes: Iterable[CurveAxis]) -> list[Row]:
 
 
 def arrange_trials(
-    rows: Sequence[Row], featured: tuple[int, str], x: str = "", by: str = "", overlay: bool = False
+    rows: Sequence[Row],
+    featured: tuple[int, str],
+    x: str = "",
+    by: str = "",
+    overlay: bool = False,
+    keys: Sequence[str] = (),
 ) -> Arrangement:
     """Choose the horizontal axis and the lines, and return the trials grouped accordingly.
 
     `x` names the dimension of the horizontal axis, and `by` names the dimension whose values become
-    the lines. An empty string chooses the default. `featured` is the cluster size and the partition
+    the lines, or several with commas between them. An empty string chooses the default. `keys` are
+    the keys of `about`, which an error suggests too. `featured` is the cluster size and the partition
     duration to hold fixed where possible. With `overlay`, the lines stand for the configurations if
     there are several.
 
@@ -145,10 +156,17 @@ def arrange_trials(
     each other.
     """
     dimensions = find_dimensions(rows)
-    across = _require_dimension("x", x, dimensions) if x else None
-    lines = _require_dimension("by", by, dimensions) if by and by != CONFIGURATION else None
-    if lines and lines is across:
+    across = require_dimension("x", x, dimensions, keys) if x else None
+    names = [] if by == CONFIGURATION else split_names(by)
+    parts = [require_dimension("by", name, dimensions, keys) for name in names]
+    if across in parts:
         raise invalid_value("by", by, f"another axis than x, or {CONFIGURATION}")
+    lines = parts[0] if parts else None
+    if len(parts) > 1:
+        lines = combine_dimensions(parts, rows)
+        # The parts keep their places in the list, but no longer split the trials.
+        dimensions = [it._replace(ticks={}, phrases={}) if it in parts else it for it in dimensions]
+        dimensions.insert(2, lines)
     is_overlaid = overlay and len(set(map(line_label, rows))) > 1
     if lines and is_overlaid:
         raise invalid_value("by", by, f"only {CONFIGURATION} if the configurations are overlaid")
@@ -163,6 +181,24 @@ def arrange_trials(
     if not by and not is_overlaid:
         lines = next((other for other in ordered[1:] if other.varies), None)
     return Arrangement(split_into_axes(rows, ordered, lines), _name_series(lines))
+
+
+def split_names(by: str) -> list[str]:
+    """Return the distinct names in a value of `by`, such as `nodes,rate`."""
+    return list(dict.fromkeys(filter(None, map(str.strip, by.split(",")))))
+
+
+def choose_overlaid_settings(rows: Sequence[Row], x: str) -> str:
+    """Return the `by` with which all swept settings of a single configuration share their panels.
+
+    The result is "" if there are several configurations, or if the default lines achieve that.
+    """
+    dimensions = find_dimensions(rows)
+    if RESULT in rows[0] or len(set(map(line_label, rows))) > 1:
+        return ""
+    across = dimension_name(x) if x else _in_role_order(dimensions)[0].name
+    names = [it.name for it in dimensions[2:] if it.varies and it.name != across]
+    return ",".join(names) if len(names) > 1 else ""
 
 
 def _name_series(lines: Dimension | None) -> dict[str, str]:
@@ -250,7 +286,7 @@ def select_trials(
             labels = {it for value in values for it in _require_labels(name, value, known)}
             rows = [row for row in rows if row["label"] in labels]
         else:
-            dimension = _require_dimension("where", name, dimensions, keys)
+            dimension = require_dimension("where", name, dimensions, keys)
             ticks = {_require_tick(dimension, value) for value in values}
             rows = [row for row in rows if dimension.tick_of(row) in ticks]
     if not rows:
@@ -293,7 +329,7 @@ def dimension_name(typed: str) -> str:
     return str(typed).replace("-", "_").replace(".", "_").removesuffix("_us")
 
 
-def _require_dimension(
+def require_dimension(
     field: str, name: str, dimensions: Sequence[Dimension], others: Sequence[str] = ()
 ) -> Dimension:
     known = {dimension.name: dimension for dimension in dimensions}

@@ -43,6 +43,10 @@ if TYPE_CHECKING:
 CONVERGENCE = "convergence_us"
 # A plot marks a bound with an arrow that points to where the true value can be.
 BOUND_ARROWS = {Kind.AT_LEAST: "\N{UPWARDS ARROW}", Kind.AT_MOST: "\N{DOWNWARDS ARROW}"}
+BOUND_SIGNS = {
+    Kind.AT_LEAST: "\N{GREATER-THAN OR EQUAL TO}",
+    Kind.AT_MOST: "\N{LESS-THAN OR EQUAL TO}",
+}
 MOST_SETTINGS = 6  # A result's further settings are only counted.
 
 
@@ -58,6 +62,11 @@ class CurvesCaption(NamedTuple):
     def folded(self) -> list[str]:
         """The sentences that the HTML report hides until the reader expands them."""
         return [sentence for sentence in self.standalone if sentence not in self.in_report]
+
+    def with_signs(self) -> CurvesCaption:
+        """Return the caption for horizontal rows, which mark a bound with a sign and no arrow."""
+        signs = {ord(BOUND_ARROWS[kind]): sign for kind, sign in BOUND_SIGNS.items()}
+        return CurvesCaption(*([it.translate(signs) for it in own] for own in self))
 
     def extended(self, sentences: Sequence[str], is_folded: bool = False) -> CurvesCaption:
         """Return the caption with further sentences at its end."""

@@ -1,6 +1,6 @@
 """Compute the curves figure: each metric of each configuration against each axis of a sweep.
 
-This module holds the figure's numbers and its CSV. `axes.py` arranges the trials
+This module holds the figure's numbers, which `curves_csv.py` writes. `axes.py` arranges the trials
 along axes, and `curve_points.py` summarizes each point. Every plot of a metric against an axis draws
 the panels that this module builds. A trial is never dropped silently: the caption counts the points
 that the figure omits, and the CSV lists them.
@@ -14,31 +14,32 @@ or row of panels after the first `MOST_ROWS`. A metric for which no plotted tria
 no panel.
 
 Axis values that are not numbers, such as partition topologies, are drawn as dots that no line
-joins. If each configuration has only one point, the configurations lie along the horizontal axis.
+joins. If each configuration has only one point, the figure has the horizontal rows of `point_rows.py`.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
-from typing import Any, NamedTuple, Self
+from typing import NamedTuple, Self
 
 from capray.common.plain_data import Row
-from capray.common.text_files import format_csv
 from capray.common.theme import format_duration
 from capray.measures.definition import Anomaly
 from capray.measures.findings import unit_of
 from capray.measures.measure import parse_column
 from capray.measures.readings import Kind, combine, read, word
 from capray.record.stored_records import is_real
+from capray.summaries.curves.about_axes import list_keys, read_abouts, with_about_axes
 from capray.summaries.curves.axes import (
     DURATION,
+    GROUP,
     NODES,
+    Arrangement,
     CurveAxis,
     Tick,
     arrange_trials,
     distinct_trials,
     line_label,
     name_own_configurations,
-    own_line_label,
     point_of,
 )
 from capray.summaries.curves.caption import (
@@ -56,10 +57,11 @@ from capray.summaries.curves.configuration_styles import (
     assign_configuration_styles,
     make_distinguishable,
 )
+from capray.summaries.curves.point_rows import PointRow, PointRows, arrange_rows, wants_rows
 from capray.summaries.curves.setting_marks import find_axis_marks
 from capray.summaries.curves.sides import cover_all_clients, mixes_even_and_uneven_splits
 from capray.summaries.points.applicability import has_remote_clients, is_loss_measurable
-from capray.summaries.points.curve_dimensions import RESULT, result_name
+from capray.summaries.points.curve_dimensions import RESULT
 from capray.summaries.points.curve_points import PointSummary, is_true_or_false, summarize_point
 from capray.summaries.points.declared_facts import find_named_columns
 from capray.summaries.points.default_point import default_size_and_duration
@@ -69,11 +71,6 @@ from capray.summaries.points.times_after_heal import are_sparse, runs_from_heal
 from capray.sweep.storage.manifest import Manifest
 
 TITLE = "Availability and inconsistency during a network partition"
-CSV_HEADER = (
-    *("axis", "value", "fixed", "configuration", "label", "metric", *Estimate._fields),
-    *("censored", "omitted", "median", "min", "max", "plotted", "line", "point", "nodes"),
-    *("duration", "reading"),
-)
 MOST_OVERLAID = 6  # More lines than this cannot be told apart in one panel.
 MOST_ROWS = 40  # The number of configurations or rows of panels that a figure has room for.
 MILLISECONDS = "milliseconds"
@@ -255,11 +252,14 @@ class Curves(NamedTuple):
     # A report shows this shorter caption, and folds away the other sentences of `caption`.
     caption_in_report: str = ""
     folded_notes: Sequence[str] = ()
-    compares_configurations: bool = False  # Whether they are drawn as the horizontal axis.
+    point_rows: Sequence[PointRow] = ()  # The horizontal rows that are drawn instead of curves.
+    common_values: str = ""  # The values that all those rows share.
 
     @property
     def varies(self) -> bool:
-        """Whether the figure has an axis with more than one value."""
+        """Whether the figure has an axis with more than one value, or rows at different points."""
+        if self.point_rows:
+            return len(self.panels) > 1
         return any(len(row[0].axis.ticks) > 1 for row in self.panels)
 
     @property
@@ -366,9 +366,8 @@ def build_curves(
 ) -> Curves:
     """Compute the curves figure from rows that have passed through `normalize_rows`.
 
-    `metrics` defaults to the availability of each side, stale reads, lost writes and the metrics
-    that the sweep names.
-    `further_metrics` are appended to these, without duplicates. A metric gets no panels if its
+    `metrics` defaults to the availability of each side, stale reads, lost writes, the time to
+    converge and the metrics that the sweep names.     `further_metrics` are appended to these, without duplicates. A metric gets no panels if its
     column is in `excluded`, or if no trial has a value for it.
 
     If `labels` is not empty, the figure has only those configurations. `overlay` says whether the
@@ -378,13 +377,7 @@ def build_curves(
     `x` and `by` name the dimensions that become the horizontal axis and the lines. `statistic` is
     what every point shows: `mean` or `median`.
     """
-    lines = [line for line in build_lines(rows) if not labels or line.label in labels]
-    rows = [row for row in rows if not labels or line_label(row) in labels]
-    featured = default_size_and_duration(manifest, rows)
-    axes, series = arrange_trials(rows, featured, x, by, bool(overlay))
-    if not series and not labels and RESULT not in rows[0]:
-        axes = _without_lone_points(lines, axes)
-    axes = axes[:MOST_ROWS]
+    rows, lines, (axes, series), in_rows = _arrange(rows, manifest, labels, overlay, x, by)
     drawn = distinct_trials(axes)
     shown = set(map(line_label, drawn))
     drawn_ids = set(map(id, drawn))
@@ -396,15 +389,14 @@ def build_curves(
     real = _find_real_series(axes)
     caption = write_caption(axes, manifest, metrics, columns, absent, omitted, bool(real))
     columns = [[_with_markers(panel, real) for panel in own] for own in columns]
-    has_one_point = len(axes) == 1 == len(axes[0].ticks) and RESULT not in rows[0]
-    compares_configurations = has_one_point and not (x or series) and overlay is not False
+    caption = caption.with_signs() if in_rows else caption
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
-    if overlay and not series:
+    if overlay and not (series or in_rows):
         styles = make_distinguishable([line.style for line in lines])
         lines = [line._replace(style=style) for line, style in zip(lines, styles)]
     # A mark belongs to a line's settings, which differ between the axes of one dimension.
-    has_marks = not series and len({axis.name for axis in axes}) == len(axes)
+    has_marks = not (series or in_rows) and len({axis.name for axis in axes}) == len(axes)
     return Curves(
         title,
         [line._replace(is_shown=line.label in shown) for line in lines],
@@ -421,8 +413,34 @@ def build_curves(
         caption_of_lines=" ".join(caption.of_lines),
         caption_in_report=" ".join(caption.in_report),
         folded_notes=caption.folded,
-        compares_configurations=compares_configurations and bool(columns),
+        point_rows=in_rows.rows if in_rows and columns else (),
+        common_values=in_rows.common if in_rows else "",
     )
+
+
+def _arrange(
+    rows: Sequence[Row],
+    manifest: Manifest,
+    labels: Sequence[str],
+    overlay: bool | None,
+    x: str,
+    by: str,
+) -> tuple[Sequence[Row], list[CurveLine], Arrangement, PointRows | None]:
+    """Return the selected trials, their lines and axes, and the horizontal rows if there are any."""
+    lines = [line for line in build_lines(rows) if not labels or line.label in labels]
+    rows = [row for row in rows if not labels or line_label(row) in labels]
+    if wants_rows(rows, manifest, x, by, overlay):
+        in_rows = arrange_rows(rows, manifest, by)
+        lines = [it._replace(name=in_rows.names.get(it.label, it.name)) for it in lines]
+        return rows, lines, Arrangement(in_rows.axes), in_rows
+    featured = default_size_and_duration(manifest, rows)
+    keys = list_keys(read_abouts(rows, manifest)) if x or by else []
+    rows = with_about_axes(rows, manifest, x, by)
+    lines = build_lines(rows) if GROUP in rows[0] else lines
+    axes, series = arrange_trials(rows, featured, x, by, bool(overlay), keys)
+    if not series and not labels and RESULT not in rows[0]:
+        axes = _without_lone_points(lines, axes)
+    return rows, lines, Arrangement(axes[:MOST_ROWS], series), None
 
 
 def _build_columns(
@@ -524,12 +542,14 @@ def _build_default_columns(axes: Sequence[CurveAxis], statistic: str) -> list[li
     """Return the main figure's columns for availability, stale reads and lost writes.
 
     Each metric gets one panel for each x axis, such as the partition duration and the cluster size.
-    The time to converge is added if the replicas did not converge in some trial.
+    The time to converge follows, because some settings change nothing else.
     """
     rows = distinct_trials(axes)
-    metrics = [STALE_READS, _lost_write_metric(rows if RESULT in rows[0] else axes[0].rows)]
-    if any(read(row, CONVERGENCE.column).never_ended for row in rows):
-        metrics.append(CONVERGENCE)
+    metrics = [
+        STALE_READS,
+        _lost_write_metric(rows if RESULT in rows[0] else axes[0].rows),
+        CONVERGENCE,
+    ]
     if mixes_even_and_uneven_splits(axes):  # Only this metric exists at every point.
         availability = [build_panel(axis, AVAILABILITY, statistic) for axis in axes]
     else:
@@ -607,7 +627,8 @@ def build_lines(rows: Sequence[Row]) -> list[CurveLine]:
     """Return a line with a name and a style for each configuration, in the order of `rows`."""
     policies = {line_label(row): str(row.get("policy", "")) for row in rows}
     shared_names = {line_label(row): row[RESULT].shared_name for row in rows if RESULT in row}
-    names = shared_names or name_own_configurations(rows)
+    groups = dict(row[GROUP] for row in rows if GROUP in row)
+    names = groups or shared_names or name_own_configurations(rows)
     styles = assign_configuration_styles(policies)
     return [CurveLine(label, names[label], styles[label]) for label in policies]
 
@@ -661,79 +682,3 @@ def add_real_trials(curves: Curves, rows: Sequence[Row]) -> Curves:
     warning = warn_of_other_scenarios(simulated, [row for row in rows if point_of(row) in plotted])
     caption = " ".join(filter(None, [of_lines, name_real_servers(rows), warning, *missing]))
     return curves._replace(panels=panels, caption=caption, caption_of_lines=caption)
-
-
-def curves_as_csv(curves: Curves) -> str:
-    """Return the figure's numbers as CSV, with one line for each point and metric.
-
-    Values are in the metric's stored unit. The column `trials` counts the trials in the mean.
-    `censored` counts those whose timed event never ended, and `omitted` those without a value for
-    another reason. `plotted` says what the figure shows: `mean`, `median`, `never`, `trial` for a
-    single trial, or `nothing`. `reading` says whether the mean is exact or a bound, or why there is
-    none.
-    """
-    table: list[Sequence[object]] = [CSV_HEADER]
-    metrics: dict[str, None] = {}
-    for whole in (panel for row in curves.printed_panels for panel in row):
-        for panel in {own.metric: own for own in (*whole.sides, whole)}.values():
-            metrics[panel.metric.column] = None
-            sides = [side for side in whole.drawn if side.metric == panel.metric]
-            for line in curves.lines_on(panel.axis):
-                if panel is whole or panel.has(line.label):
-                    is_drawn = any(side.has(line.label) for side in sides)
-                    table += _csv_lines(curves, panel, line, is_drawn)
-    omitted: dict[tuple[str, str, int, str], list[Row]] = {}
-    for row in curves.omitted:
-        omitted.setdefault((result_name(row), *point_of(row)), []).append(row)
-    for (result, *place), trials in omitted.items():
-        label = own_line_label(trials[0])
-        name = _csv_name(curves, label, trials[0]) or trials[0].get("name") or label
-        for column in metrics:
-            numbers = _csv_numbers(trials, column, None)
-            kind = read_point(trials, column).kind.value
-            table.append(("", "", "", name, label, column, *numbers, result, *place, kind))
-    return format_csv(table)
-
-
-def _csv_lines(
-    curves: Curves, panel: Panel, line: CurveLine, is_drawn: bool
-) -> Iterator[Sequence[object]]:
-    axis, column = panel.axis, panel.metric.column
-    statistic = curves.statistic if is_drawn and not line.is_real else None
-    entries = [
-        (tick, "", trials, _csv_numbers(trials, column, statistic))
-        for tick, trials in sorted(axis.trials[line.label].items())
-    ]
-    for group in (panel.singles, panel.real_points):
-        for tick, estimate, [trial], *_ in group.get(line.label, ()):
-            suffix = f", seed {trial['seed']}" if group is panel.singles else ", real"
-            numbers = (*estimate, 0, 0, None, None, None, "trial" if is_drawn else "nothing")
-            entries.append((tick, suffix, [trial], numbers))
-    for tick, suffix, trials, numbers in entries:
-        trial, kind = trials[0], read_point(trials, column).kind.value
-        label = own_line_label(trial) if RESULT in trial else axis.configuration or line.label
-        name = _csv_name(curves, label, trial)
-        place = axis.title, tick.text, "; ".join(axis.fixed), name + suffix
-        yield *place, label, column, *numbers, line.name, *point_of(trial), kind
-
-
-def _csv_name(curves: Curves, label: str, trial: Row) -> str:
-    """Return the configuration name to write into the CSV for a trial.
-
-    In a figure of several results, different configurations can share one heading. The CSV still
-    gives each its own name.
-    """
-    return name_own_configurations([trial])[label] if RESULT in trial else curves.name_of(label)
-
-
-def _csv_numbers(trials: Sequence[Row], column: str, statistic: str | None) -> tuple[Any, ...]:
-    """Return the CSV cells of one point, from the column `mean` to the column `plotted`.
-
-    `statistic` is None if the figure does not draw the point.
-    """
-    summary = summarize_point(trials, column)
-    counts = summary.censored, len(trials) - summary.censored - len(summary.values)
-    if summary.mean is None:
-        plotted = "never" if statistic and summary.censored else "nothing"
-        return None, None, None, 0, *counts, None, None, None, plotted
-    return *summary.mean, *counts, *summary.spread[:3], statistic or "nothing"

@@ -7,13 +7,14 @@ the lines or the panels.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from statistics import fmean
 from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
-from capray.common.theme import format_count
-from capray.errors import duration_us
+from capray.common.theme import format_count, join_names
+from capray.errors import InputError, duration_us
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 
@@ -21,6 +22,7 @@ from capray.sweep.user_measures import AXIS_PREFIX
 LOG_FROM, SIZE_LOG_FROM, DURATION_LOG_FROM = 20, 8, 200
 DURATION, NODES = "duration", "nodes"
 RESULT = "plotted result"  # The column with a `ResultTag`, in a figure of several results.
+ABOUT_PREFIX = "about "  # This begins a column that holds an entry of `Variant.about`.
 PARTS = ("scenario_", "workload_", "link_", "settings_")  # The prefixes that a user may write.
 # The noun and the unit of each axis whose own name does not say what it is.
 NOUNS = {
@@ -78,6 +80,7 @@ class Dimension(NamedTuple):
         log_from: The factor that the values must span to get a log scale, or 0 if the values are
             not numbers.
         in_sentence: The words for each tick in a sentence, if they differ from its phrase.
+        parts: The dimensions of which this one has the combinations, if it has no `column`.
     """
 
     name: str
@@ -88,6 +91,7 @@ class Dimension(NamedTuple):
     phrases: Mapping[Tick, str]
     log_from: float
     in_sentence: Mapping[Tick, str] = {}
+    parts: Sequence[Dimension] = ()
 
     @property
     def varies(self) -> bool:
@@ -96,6 +100,8 @@ class Dimension(NamedTuple):
 
     def tick_of(self, row: Row) -> Tick | None:
         """Return the axis tick for a trial's value of this dimension, or None if it has none."""
+        if self.parts:
+            return self.ticks.get(tuple(part.tick_of(row) for part in self.parts))
         return self.ticks.get(row.get(self.column))
 
     def needs_log_scale(self, ticks: Collection[Tick]) -> bool:
@@ -114,8 +120,44 @@ def find_dimensions(rows: Sequence[Row]) -> list[Dimension]:
         _duration_dimension(rows),
         Dimension(NODES, "cluster size", "Nodes", NODES, sizes, phrases, SIZE_LOG_FROM),
         *(_setting_dimension(rows, name) for name in swept_settings(rows)),
+        *(
+            _about_dimension(rows, it)
+            for it in (rows[0] if rows else ())
+            if it.startswith(ABOUT_PREFIX)
+        ),
         *([_result_dimension(rows)] if rows and RESULT in rows[0] else []),
     ]
+
+
+def combine_dimensions(parts: Sequence[Dimension], rows: Sequence[Row]) -> Dimension:
+    """Return the dimension whose values are the combinations of the values of `parts`."""
+    combinations = {tuple(part.tick_of(row) for part in parts) for row in rows}
+    ordered = sorted(filter(any, combinations), key=lambda own: [it or Tick(0, "") for it in own])
+    ticks = {
+        own: Tick(number, ", ".join(part.phrases[it] for part, it in zip(parts, own) if it))
+        for number, own in enumerate(ordered, 1)
+    }
+    noun = join_names([part.noun for part in parts])
+    phrases = {tick: tick.text for tick in ticks.values()}
+    name = ",".join(part.name for part in parts)
+    return Dimension(name, noun, noun[0].upper() + noun[1:], "", ticks, phrases, 0, parts=parts)
+
+
+def _about_dimension(rows: Sequence[Row], column: str) -> Dimension:
+    """Return the dimension of an entry of `about`, whose values are read like those of a setting."""
+    key = column.removeprefix(ABOUT_PREFIX)
+    stem = AXIS_PREFIX + key.removesuffix("_us")
+    values = list(dict.fromkeys(row[column] for row in rows))
+    examples = [{AXIS_PREFIX + key: value} for value in values]
+    if all(isinstance(value, str) and value[-1].isalpha() for value in values):
+        with suppress(InputError):  # Some value is no duration.
+            examples = [{stem: value, f"{stem}_us": duration_us(value)} for value in values]
+    dimension = _setting_dimension(examples, key)
+    if not dimension.log_from and all(isinstance(value, str) for value in values):
+        dimension = dimension._replace(phrases={it: it.text for it in dimension.phrases})
+    return dimension._replace(
+        name=key.replace("-", "_").replace(".", "_").removesuffix("_us"), column=column
+    )
 
 
 def result_name(row: Row) -> str:

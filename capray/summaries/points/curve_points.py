@@ -16,8 +16,11 @@ from statistics import median
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
-from capray.measures.findings import unit_of
+from capray.measures.consistency.lost_writes import LOWER_BOUND
+from capray.measures.definition import Anomaly
+from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.readings import Kind, Reading, combine
+from capray.summaries.points.applicability import is_loss_measurable, stale_reads_apply
 from capray.summaries.points.outcomes import has_distinct_outcomes
 from capray.summaries.points.plot_series import Estimate, estimate_from_values, read_trial
 from capray.sweep.stats import summarize
@@ -83,3 +86,20 @@ def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
         )
     is_distinct = has_distinct_outcomes([value for value, _ in numbers], unit_of(column) == "share")
     return PointSummary(estimate_from_values(numbers, column), numbers, 0, is_distinct, reading)
+
+
+def summarize_for_table(rows: Sequence[Row], column: str) -> PointSummary:
+    """Summarize a point like `summarize_point`, but without the zeros that tables do not print.
+
+    These are the stale reads of a log, and the lost writes that real servers can hide.
+    """
+    kind = anomaly_kind_of(column)
+    if kind is Anomaly.LOST_WRITES and not all(map(is_loss_measurable, rows)):
+        rows = [
+            row if is_loss_measurable(row) else row | {column: None, LOWER_BOUND: True}
+            for row in rows
+        ]
+    summary = summarize_point(rows, column)
+    if kind is Anomaly.STALE_READS and not (summary.reading.position or stale_reads_apply(rows)):
+        return PointSummary(None, [], 0, False, Reading(column, Kind.NOT_APPLICABLE))
+    return summary

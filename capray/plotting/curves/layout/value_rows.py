@@ -1,0 +1,236 @@
+"""Lay out the figure of horizontal rows, with a row for each point and a column for each metric.
+
+Each cell has the value as text, and a marker with its interval at the end of a pale bar. The columns
+that do not fit side by side continue in a further block below.
+"""
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from capray.measures.readings import NO_VALUE, Kind
+from capray.plotting.curves.layout.curve_scales import round_ticks
+from capray.plotting.curves.layout.curve_sheet import UNIT_SIZE, CurveSheet, RowMark
+from capray.plotting.curves.layout.plot_frame import (
+    MARGIN,
+    SIDEWAYS_BOUND_MARKER,
+    Pen,
+    PlotArea,
+    format_point,
+    real_trial_pen,
+    single_trial_pen,
+    trial_legend,
+    was_busy,
+)
+from capray.plotting.drawing.canvas import text_width, wrap_evenly
+from capray.summaries.captions.mean_text import format_number
+from capray.summaries.curves.axes import Tick
+from capray.summaries.curves.caption import BOUND_SIGNS
+from capray.summaries.curves.headings import heading_of
+from capray.summaries.curves.panels import CurveLine, Curves, Metric, Panel, describe_wait
+from capray.summaries.points.curve_points import summarize_for_table
+from capray.summaries.points.estimate_text import format_trial_coverage
+
+SIZE, LINE = 11.5, 13  # The font size and the line height, in pixels.
+ROW_GAP, HEADING = 6, 21  # pixels
+LEAST_BAR, GAP = 64, 18  # The least length of a scale, and the room after it, in pixels.
+
+
+class Cell(NamedTuple):
+    """The text and the marks of one metric in one row. The marks do not know their row yet."""
+
+    text: str = ""
+    marks: Sequence[RowMark] = ()
+
+
+class Column(NamedTuple):
+    """One metric, with a cell for each row."""
+
+    metric: Metric
+    title: str
+    cells: Sequence[Cell]
+
+    @property
+    def text_room(self) -> float:
+        """The width in pixels that the values need to the left of the scale."""
+        return 10 + max(
+            text_width(cell.text, SIZE) for cell in self.cells if cell.marks or cell.text
+        )
+
+
+def draw_value_rows(figure: CurveSheet, curves: Curves) -> None:
+    """Draw the legend and the blocks of rows, and move `y` below them."""
+    known = {line.label: line for line in curves.printed_lines}
+    rows = [row for row in curves.point_rows if row.label in known]
+    panels = [panel for own in curves.panels for panel in own]
+    if curves.common_values:
+        for text in wrap_evenly(curves.common_values, int((figure.width - 2 * MARGIN) / 6.6)):
+            figure.y += 15
+            figure.text(MARGIN, text, 12, "faint")
+    if legend := trial_legend(panels, figure.colours["ink"]):
+        figure.add_legend(legend)
+    by_metric: dict[Metric, dict[int, Panel]] = {}
+    for own in zip(*curves.panels):
+        for number, panel in enumerate(own):
+            for side in panel.drawn:
+                by_metric.setdefault(side.metric, {})[number] = side
+    columns = []
+    for metric, own_panels in by_metric.items():
+        cells = [
+            _build_cell(
+                own_panels.get(row.axis),
+                known[row.label],
+                figure.colours["ink"],
+                curves.panels[row.axis],
+            )
+            for row in rows
+        ]
+        if any(cell.text for cell in cells):
+            columns.append(Column(metric, heading_of(list(own_panels.values())), cells))
+    texts = [", ".join(filter(None, (known[row.label].name, row.place))) for row in rows]
+    names = [wrap_evenly(text, int(min(300, 0.42 * figure.width) / 6.5)) or [""] for text in texts]
+    left = MARGIN + 8 + max(text_width(line, SIZE) for name in names for line in name)
+    needed = max(column.text_room for column in columns) + LEAST_BAR + GAP
+    blocks = -(-len(columns) // max(1, int((figure.width - left) // needed)))
+    across = -(-len(columns) // blocks)
+    for start in range(0, len(columns), across):
+        block = columns[start : start + across]
+        width = (figure.width - left) / across
+        _write_titles(figure, block, left, width)
+        top = figure.y
+        centres = _write_names(figure, [row.heading for row in rows], names, curves.plot_height)
+        for number, column in enumerate(block):
+            area = PlotArea(left + number * width, top - figure.y, width, figure.y - top)
+            _draw_column(figure, column, area, centres)
+        figure.y += 22
+
+
+def _build_cell(panel: Panel | None, line: CurveLine, ink: str, beside: Sequence[Panel]) -> Cell:
+    """Return a configuration's cell in a panel, which is empty if it has other panels instead.
+
+    `beside` holds the panels of all metrics on the same axis.
+    """
+    label = line.label
+    if panel is None or (not panel.has(label) and any(panel in it.sides for it in beside)):
+        return Cell()
+    metric = panel.metric
+    [trials] = panel.axis.trials[label].values()
+    style = line.style._replace(marker="circle", dash="solid")
+    marks = [
+        RowMark(
+            line.name,
+            pen,
+            point.estimate.mean / metric.divisor,
+            format_point(point, metric),
+            point.trials,
+        )
+        for pen, point in (
+            *((single_trial_pen(style.colour), it) for it in panel.singles.get(label, ())),
+            *(
+                (real_trial_pen(ink, was_busy(it))._replace(radius=2.4), it)
+                for it in panel.real_points.get(label, ())
+            ),
+        )
+    ]
+    for censored in panel.censored.get(label, ()):
+        return Cell(
+            describe_wait([censored], metric) + _count(censored.censored, len(trials)), marks
+        )
+    summary = summarize_for_table(trials, metric.column)
+    if summary.mean is None or label not in panel.points:
+        return Cell("unknown" if summary.reading.kind is Kind.UNKNOWN else NO_VALUE, marks)
+    [point] = panel.points[label]
+    centre, low, high = (None if it is None else it / metric.divisor for it in point.estimate[:3])
+    sign = BOUND_SIGNS.get(summary.reading.kind, "")
+    pen = Pen(style._replace(marker=SIDEWAYS_BOUND_MARKER) if sign else style, 0, 3.4)
+    coverage = format_trial_coverage(point.estimate, trials)
+    tooltip = f"{format_point(point, metric)}, {coverage}"
+    interval = (low, high) if low is not None and high is not None and not sign else None
+    mean = RowMark(line.name, pen, centre or 0, tooltip, trials, interval, has_bar=True)
+    text = sign + format_number(point.estimate.mean, metric.column, metric.how)
+    return Cell(text + _count(point.estimate.trials, len(trials)), [mean, *marks])
+
+
+def _count(counted: int, trials: int) -> str:
+    return f" ({counted} of {trials})" if counted < trials else ""
+
+
+def _write_titles(figure: CurveSheet, block: Sequence[Column], left: float, width: float) -> None:
+    """Write each column's title and unit, so that all end on the same line."""
+    if len(block) == 1:  # A single title may begin above the names.
+        longest = max(text_width(block[0].title, 13), text_width(block[0].metric.unit, UNIT_SIZE))
+        left = max(MARGIN, min(left, figure.width - MARGIN - longest))
+        width = figure.width - left + 8
+    headings = [
+        [
+            *((it, 12, "ink", 600) for it in wrap_evenly(column.title, int((width - 8) / 7.2))),
+            *(
+                (it, UNIT_SIZE, "faint", 400)
+                for it in wrap_evenly(column.metric.unit, int((width - 8) / 5.8))
+            ),
+        ]
+        for column in block
+    ]
+    figure.y += 8 + 14 * max(map(len, headings))
+    for number, lines in enumerate(headings):
+        for above, (text, size, colour, weight) in enumerate(reversed(lines)):
+            figure.text(round(left + number * width), text, size, colour, weight, down=-14 * above)
+    figure.y += 7
+
+
+def _write_names(
+    figure: CurveSheet, headings: Sequence[str], names: Sequence[Sequence[str]], height: float
+) -> list[float]:
+    """Write the headings and the rows' names, and return each row's centre below the first.
+
+    `height` is the figure's `plot_height`, which sets the room between the rows unless it is 0.
+    """
+    top = figure.y
+    gap = height / 18 if height else ROW_GAP
+    centres = []
+    for (before, heading), name in zip(pairwise(["", *headings]), names):
+        if heading != before:
+            lines = wrap_evenly(heading, int((figure.width - 2 * MARGIN) / 7.2))
+            room = HEADING + LINE * (len(lines) - 1)
+            figure.add_strip(PlotArea(MARGIN - 4, 2, figure.width - 2 * MARGIN + 8, room - 4), 0.45)
+            for number, text in enumerate(lines):
+                figure.text(MARGIN, text, 12, weight=700, down=15 + LINE * number)
+            figure.y += room
+        for number, text in enumerate(name):
+            figure.text(MARGIN, text, SIZE, down=round(gap / 2 + LINE * number + 10.5, 1))
+        centres.append(figure.y - top + (gap + LINE * len(name)) / 2)
+        figure.y += gap + LINE * len(name)
+    return centres
+
+
+def _draw_column(
+    figure: CurveSheet, column: Column, area: PlotArea, centres: Sequence[float]
+) -> None:
+    """Write a column's values, and draw its marks on a scale that includes 0."""
+    room = min(column.text_room, area.width - GAP - 30)
+    scale = PlotArea(round(area.left + room), area.top, round(area.width - room - GAP), area.height)
+    marks = []
+    for cell, centre in zip(column.cells, centres):
+        down = round(area.top + centre + 4, 1)
+        figure.text(scale.left - 9, cell.text, SIZE, anchor="end", down=down)
+        marks += [mark._replace(down=centre) for mark in cell.marks]
+    ends = [0, *(end for mark in marks for end in (mark.value, *(mark.interval or ())))]
+    figure.add_row_marks(
+        scale, _choose_ticks(column.metric, ends, scale.width), marks, column.metric.column
+    )
+
+
+def _choose_ticks(metric: Metric, ends: Sequence[float], width: float) -> list[Tick]:
+    """Return round ticks that cover `ends`. A tick whose label has no room gets no text."""
+    is_fraction = metric.how == "share"
+    is_whole = is_fraction and (max(ends) > 0.75 or metric.column.startswith("availability"))
+    highest = max(*ends, 1 if is_whole or not any(ends) else 0)
+    ticks = round_ticks(min(ends), highest, 4)
+    if is_fraction:
+        ticks = [Tick(it.position, f"{100 * it.position:.10g}%") for it in ticks]
+    room = max(text_width(tick.text, UNIT_SIZE) for tick in ticks) + 8
+    steps = len(ticks) - 1
+    every = next(
+        (it for it in range(1, steps) if not steps % it and width * it / steps >= room), steps
+    )
+    return [it._replace(text="") if number % every else it for number, it in enumerate(ticks)]
