@@ -56,6 +56,7 @@ from capray.summaries.curves.axes import (
     select_trials,
 )
 from capray.summaries.curves.correction_notes import note_corrections
+from capray.summaries.curves.curves_csv import curves_as_csv
 from capray.summaries.curves.headings import title_for
 from capray.summaries.curves.metric_paths import MetricPaths, build_metric_paths
 from capray.summaries.curves.named_metrics import require_metric
@@ -65,7 +66,6 @@ from capray.summaries.curves.panels import (
     Metric,
     add_real_trials,
     build_curves,
-    curves_as_csv,
     with_all_clients,
 )
 from capray.summaries.curves.several_results import (
@@ -526,7 +526,8 @@ def load_curves(
         columns = ", ".join(metrics) or AVAILABILITY.column
         raise invalid_value("metrics", columns, "metrics that the plotted trials have values for")
     plotted = [panel.metric for panel in curves.panels[0]] if chosen else []
-    curves = curves._replace(title=title or title_for(plotted))
+    is_own = title and not (curves.point_rows and title == REAL_TITLE)  # Rows have no lines.
+    curves = curves._replace(title=title if is_own else title_for(plotted))
     return note_corrections(_note_omitted_metrics(curves, chosen), shown)
 
 

@@ -207,7 +207,7 @@ def save_figures(
     """
     from capray.reports.export import files
     from capray.reports.export.paper_fit import adapt_for_paper, describe_needed_widths
-    from capray.summaries.curves.panels import curves_as_csv
+    from capray.summaries.curves.curves_csv import curves_as_csv
 
     files.require_picture_options(formats, width)
     results = Results(results_directory(directory, "directory"))

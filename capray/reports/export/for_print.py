@@ -34,6 +34,7 @@ from capray.reports.pages.report_sections.labels_and_captions import (
 from capray.summaries.captions.display_names import add_display_names, variants_of
 from capray.summaries.curves.axes import DURATION, NODES, value_with_most
 from capray.summaries.curves.correction_notes import note_corrections
+from capray.summaries.curves.curves_csv import curves_as_csv
 from capray.summaries.curves.metric_paths import (
     build_metric_paths,
     drop_stale_reads_of_logs,
@@ -44,7 +45,6 @@ from capray.summaries.curves.panels import (
     WORST_NODE,
     Curves,
     build_curves,
-    curves_as_csv,
     measured_metric,
 )
 from capray.summaries.headline.summary_by_database import (

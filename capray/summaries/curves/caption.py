@@ -63,10 +63,15 @@ class CurvesCaption(NamedTuple):
         """The sentences that the HTML report hides until the reader expands them."""
         return [sentence for sentence in self.standalone if sentence not in self.in_report]
 
-    def with_signs(self) -> CurvesCaption:
-        """Return the caption for horizontal rows, which mark a bound with a sign and no arrow."""
-        signs = {ord(BOUND_ARROWS[kind]): sign for kind, sign in BOUND_SIGNS.items()}
-        return CurvesCaption(*([it.translate(signs) for it in own] for own in self))
+    def for_rows(self) -> CurvesCaption:
+        """Return the caption for horizontal rows, which have bars for lines and signs for arrows."""
+        words = {BOUND_ARROWS[kind]: sign for kind, sign in BOUND_SIGNS.items()}
+        words |= {"The lines are": "The bars are", "The lines join": "The bars are"}
+        words["and bars show"] = "and lines show"
+        pattern = re.compile("|".join(words))
+        return CurvesCaption(
+            *([pattern.sub(lambda it: words[it[0]], text) for text in own] for own in self)
+        )
 
     def extended(self, sentences: Sequence[str], is_folded: bool = False) -> CurvesCaption:
         """Return the caption with further sentences at its end."""

@@ -389,7 +389,7 @@ def build_curves(
     real = _find_real_series(axes)
     caption = write_caption(axes, manifest, metrics, columns, absent, omitted, bool(real))
     columns = [[_with_markers(panel, real) for panel in own] for own in columns]
-    caption = caption.with_signs() if in_rows else caption
+    caption = caption.for_rows() if in_rows else caption
     if overlay is None:
         overlay = bool(metrics or by) and len(shown) <= MOST_OVERLAID
     if overlay and not (series or in_rows):

@@ -13,7 +13,8 @@ from capray.plotting.curves.curves_svg import NARROW, WIDE, draw_curves_svg
 from capray.plotting.curves.layout.plot_frame import BOUND_MARKER
 from capray.plotting.curves.plotly_sheet import plot_curves_as_drawn
 from capray.reports.curves_file import load_curves
-from capray.summaries.curves.panels import curves_as_csv, metric_for
+from capray.summaries.curves.curves_csv import curves_as_csv
+from capray.summaries.curves.panels import metric_for
 
 UNSETTLED = {"unsettled": "no leader", "unsettled_loss": True}
 METRICS = ["availability_during", "stale_read_fraction_during", "lost_writes"]
@@ -92,15 +93,15 @@ def test_every_category_has_its_label(seed):
 
 
 @pytest.mark.parametrize("metrics", [METRICS, ()])
-def test_configurations_with_one_point_are_the_horizontal_axis(metrics):
+def test_configurations_with_one_point_are_horizontal_rows(metrics):
     rows = [row for label in ("ann", "bob", "cy") for row in trials(label, 3, 8)]
     curves = load_curves(rows, metrics)
-    assert {"ann", "bob", "cy", "Configuration, 8 s partition, 3 nodes"} <= set(texts_of(curves))
+    for width in (WIDE, NARROW):
+        assert {"ann", "bob", "cy", "8 s partition, 3 nodes"} <= set(texts_of(curves, width))
     for plot in (plot_curves_as_drawn(curves), plot_curves_figure(curves)):
-        assert plot["layout"]["xaxis"]["ticktext"] == ["ann", "bob", "cy"]
-        first_panel = [trace for trace in plot["data"] if trace["xaxis"] == "x"]
-        assert [list(trace["x"]) for trace in first_panel] == [[1], [2], [3]]
-        assert all(trace["error_y"]["array"][0] > 0 for trace in first_panel)
+        means = [it for it in plot["data"] if it.get("xaxis") == "x" and "error_x" in it]
+        assert [trace["name"] for trace in means] == ["ann", "bob", "cy"]
+        assert means[0]["y"] > means[1]["y"] > means[2]["y"]
     chosen = plot_curves_as_drawn(load_curves(rows, metrics, x="duration"))
     assert list(chosen["data"][0]["x"]) == [8]
 

@@ -18,7 +18,8 @@ from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.plotting.drawing.canvas import PAGE
 from capray.reports.curves_file import load_curves
-from capray.summaries.curves.panels import Curves, curves_as_csv
+from capray.summaries.curves.curves_csv import curves_as_csv
+from capray.summaries.curves.panels import Curves
 from capray.summaries.points.estimate_text import show_value
 from capray.sweep.grid import points
 from capray.sweep.specification.axes import axis_result_columns

@@ -63,12 +63,12 @@ def draw_value_rows(figure: CurveSheet, curves: Curves) -> None:
     known = {line.label: line for line in curves.printed_lines}
     rows = [row for row in curves.point_rows if row.label in known]
     panels = [panel for own in curves.panels for panel in own]
+    if legend := trial_legend(panels, figure.colours["ink"]):
+        figure.add_legend(legend)
     if curves.common_values:
         for text in wrap_evenly(curves.common_values, int((figure.width - 2 * MARGIN) / 6.6)):
             figure.y += 15
             figure.text(MARGIN, text, 12, "faint")
-    if legend := trial_legend(panels, figure.colours["ink"]):
-        figure.add_legend(legend)
     by_metric: dict[Metric, dict[int, Panel]] = {}
     for own in zip(*curves.panels):
         for number, panel in enumerate(own):
@@ -88,7 +88,10 @@ def draw_value_rows(figure: CurveSheet, curves: Curves) -> None:
         if any(cell.text for cell in cells):
             columns.append(Column(metric, heading_of(list(own_panels.values())), cells))
     texts = [", ".join(filter(None, (known[row.label].name, row.place))) for row in rows]
-    names = [wrap_evenly(text, int(min(300, 0.42 * figure.width) / 6.5)) or [""] for text in texts]
+    names = [
+        wrap_evenly(text, int(max(0.3 * figure.width, min(180, 0.42 * figure.width)) / 6.5)) or [""]
+        for text in texts
+    ]
     left = MARGIN + 8 + max(text_width(line, SIZE) for name in names for line in name)
     needed = max(column.text_room for column in columns) + LEAST_BAR + GAP
     blocks = -(-len(columns) // max(1, int((figure.width - left) // needed)))
