@@ -57,12 +57,13 @@ def summarize_results(results: Results, metrics: Sequence[str], where: Where) ->
     chosen = {name: require_metric(name, rows) for name in metrics}
     points = group_trials_by_point(select_trials(rows, where or {}, manifest))
     described = {OWN_TITLES: stored_descriptions(manifest)}
+    examples = [trials[0] | described for trials in points]
+    titles = {name: title_of(metric.column, examples) for name, metric in chosen.items()}
     statistics = []
     for trials in points:
         for name, metric in chosen.items():
-            column = metric.column
-            title = title_of(column, [described])
-            statistics.append({"metric": name, "title": title, **_summarize(trials, column)})
+            cells = _summarize(trials, metric.column)
+            statistics.append({"metric": name, "title": titles[name], **cells})
     places = _locate(points, manifest, STATISTICS.names())
     repeated = [number for number in range(len(points)) for _ in chosen]
     return places[repeated].hstack(polars.DataFrame(statistics, schema=STATISTICS))

@@ -293,7 +293,7 @@ def describe_missing_values(
 
     If the rows are only some of a figure's trials, `group` says which, as in `on real servers`.
     """
-    notes = ((title_of(column, rows[:1]), describe_missing(rows, column)) for column in columns)
+    notes = ((title_of(column, rows), describe_missing(rows, column)) for column in columns)
     return [f"{title}: {group}{', ' if group else ''}{note}." for title, note in notes if note]
 
 

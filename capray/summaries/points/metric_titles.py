@@ -1,29 +1,29 @@
-"""Derive the title of any result column from the parts of its name.
+"""Compose the one title that a result column has in every table, figure and comparison.
 
 A column consists of a metric and, optionally, a phase, a side of the partition and a kind of
-request. The metric's own words come from its definition.
+request. The metric's own words come from its definition, and the title adds the period and the side.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
+from capray.measures.columns import Column
 from capray.measures.definition import Definition
 from capray.measures.descriptions import Description
-from capray.measures.measure import definition_of
+from capray.measures.measure import parse_column
 from capray.sweep.storage.manifest import Manifest
 
 OWN_TITLES = "titles of metrics"  # The column with a result's `stored_descriptions`.
-QUALIFIERS = {  # in the order in which they follow the title
-    "read": " for reads",
-    "write": " for writes",
+WHOLE_TRIAL = ", whole trial"
+PERIODS = {
     "before": " before the partition",
     "during": " during the partition",
     "after": " after the heal",
-    "minority": ", minority side",
-    "majority": ", majority side",
-    "largest": ", largest side",
+    "final": " in the final reads",
 }
+SIDES = {side: f", {side} side" for side in ("minority", "majority", "largest")}
 
 
 def stored_descriptions(manifest: Manifest) -> dict[str, Description]:
@@ -39,25 +39,62 @@ def declared_description(column: str, rows: Iterable[Row]) -> Description:
     return next(declared, Description(""))
 
 
-def title_of(column: str, rows: Iterable[Row] = ()) -> str:
-    """Return the title of a result column, for a panel of a figure of the trials in `rows`.
+def title_of(column: str, rows: Sequence[Row] = ()) -> str:
+    """Return the title of a result column in a table or a figure of the trials in `rows`.
 
     >>> title_of("stale_read_fraction_after"), title_of("messages_per_op")
     ('Stale reads after the heal', 'Messages per operation')
-    >>> title_of("latency_p99_during_majority_write_us")
-    'p99 latency for writes during the partition, majority side'
+    >>> title_of("availability_during_majority_write")
+    'Availability for writes during the partition, majority side'
+    """
+    parts = parse_column(column)
+    if parts is None or declared_description(column, rows).title:
+        return noun_of(column, rows)
+    if parts.is_flag:
+        return f"Trials that {parts.definition.never}"
+    side = SIDES.get(parts.side) or (parts.side and f", side {parts.side}")
+    return noun_of(column) + _name_period(column, parts, rows) + side
+
+
+def noun_of(column: str, rows: Iterable[Row] = ()) -> str:
+    """Return a column's title without its period and side, for a text that states those itself.
+
+    >>> noun_of("stale_read_fraction_during_minority")
+    'Stale reads'
     """
     if declared := declared_description(column, rows).title:
         return _capitalize(declared)
-    name, definition = column.removesuffix("_us"), definition_of(column)
-    if definition is None:
+    name, parts = column.removesuffix("_us"), parse_column(column)
+    if parts is None:
         return _capitalize(name.replace("_", " "))
-    parts = name.removeprefix(definition.measure).split("_")[1:]
-    stem = "_".join([definition.measure, *(part for part in parts if part not in QUALIFIERS)])
+    definition = parts.definition
+    qualifiers = "|".join(
+        filter(None, (parts.phase and parts.phase + r"(_\d+)?", parts.side, parts.kind))
+    )
+    rest = re.sub(f"_({qualifiers})(?=_|$)", "", name.removeprefix(definition.measure))
+    stem = definition.measure + rest
     own = definition.title
     titles = {definition.measure: own} if isinstance(own, str) else own
-    title = titles.get(stem) or _label_of(definition, stem)
-    return _capitalize(title) + "".join(text for part, text in QUALIFIERS.items() if part in parts)
+    noun = _capitalize(titles.get(stem) or _label_of(definition, stem))
+    if not parts.kind:
+        return noun
+    if noun.endswith(" requests"):
+        return f"{noun.removesuffix('requests')}{parts.kind}s"
+    return f"{noun} for {parts.kind}s"
+
+
+def _name_period(column: str, parts: Column, rows: Sequence[Row]) -> str:
+    """Return the words for the period that a column covers, or "" if its metric has only one."""
+    if not parts.phase:
+        return ""
+    period = PERIODS[parts.phase]
+    if number := re.search(rf"_{parts.phase}_(\d+)", column):
+        return f" {parts.phase} fault {number[1]}"
+    if parts.phase == "final" or not rows or any(row.get("duration_us") for row in rows):
+        return period
+    if parts.phase == "during" and all(row.get(column) is None for row in rows):
+        return WHOLE_TRIAL  # Without faults, the value of the whole trial stands in.
+    return f" {parts.phase} the faults"
 
 
 def join_titles(titles: Sequence[str]) -> str:

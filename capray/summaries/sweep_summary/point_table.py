@@ -140,7 +140,7 @@ def build_point_table(
         ),
     )
     metrics = list(_metric_columns(points, named))
-    zero = [it.metric for it in metrics if _is_always_zero(it)]
+    zero = [it.metric for it in metrics if _is_always_zero(it) and it.metric not in named]
     results = [*_availability_columns(points), *(it for it in metrics if it.metric not in zero)]
     headings = {
         label: f"{name}, {splits[label]}" if splits.get(label) else name
@@ -163,7 +163,9 @@ def _metric_columns(points: Sequence[Trials], named: Sequence[str]) -> Iterator[
         has_no_fault = all(cell.reading.kind is Kind.NOT_APPLICABLE for cell in cells)
         if metric == WRITE_OUTAGE and metric not in named and has_no_fault:
             continue
-        above, below = HEADINGS.get(metric) or _split_heading(title_of(metric, points[0]))
+        above, below = HEADINGS.get(metric) or _split_heading(
+            title_of(metric, [row for trials in points for row in trials])
+        )
         yield PointColumn(above, below, cells, is_optional, metric=metric)
 
 
