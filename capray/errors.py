@@ -120,7 +120,7 @@ def print_note(text: str) -> None:
 
 def warn_input(text: str, category: type[InputWarning] = InputWarning) -> None:
     """Issue a note about the input, as an `InputWarning` that the command line prints as a line."""
-    warnings.warn(_respell(text), category, stacklevel=3)
+    warnings.warn(respell(text), category, stacklevel=3)
 
 
 @contextmanager
@@ -143,7 +143,7 @@ def spell_options_as(spellings: Mapping[str, str]) -> Iterator[None]:
         yield
     except InputError as error:
         if outer is None:
-            error.args = (_respell(str(error)),)
+            error.args = (respell(str(error)),)
         raise
     finally:
         _spellings.reset(token)
@@ -164,7 +164,7 @@ def can_recommend(flag: str) -> bool:
     return flag not in _refused_options.get()
 
 
-def _respell(message: str) -> str:
+def respell(message: str) -> str:
     """Replace the options in a message with the arguments of the current Python call."""
     spellings = _spellings.get() or {}
 

@@ -15,8 +15,13 @@ from capray.commands.sweep_progress_and_report import (
     run_with_live_page,
     sweep_and_report,
 )
-from capray.errors import warn_input
+from capray.errors import InputError, invalid_value, quote, warn_input
+from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
+from capray.sweep.results import Results
+from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_locations import summarize_where_trials_ran
+from capray.sweep.validity.matching import describe_spec_change
+from capray.sweep.validity.reuse import explain_edited_code
 
 
 def execute_sweep(request: SweepRequest) -> Path:
@@ -29,6 +34,8 @@ def execute_sweep(request: SweepRequest) -> Path:
     with request.script.declared():
         sweep, directory = place_sweep(request)
         request = request._replace(sweep=sweep)
+        if request.options.no_run:
+            request = request._replace(sweep=_read_stored_sweep(request, directory))
         if request.options.check:
             sys.exit(_check(request, directory))
         if request.has_own_report:
@@ -36,6 +43,28 @@ def execute_sweep(request: SweepRequest) -> Path:
         else:
             sweep_and_report(request, directory)
     return directory
+
+
+def _read_stored_sweep(request: SweepRequest, directory: Path) -> Sweep:
+    """Return the sweep that `--no-run` shows, with a note if the request has other trials."""
+    for name in request.options.given(("fresh", "check")):
+        raise InputError(f"{name}: --no-run runs no trial, so it cannot be combined with --{name}")
+    results = Results(directory)
+    if not (results.manifest_path.exists() and results.complete()):
+        raise InputError(
+            f"no-run: {quote(str(directory))} has no finished results. To create them, run the "
+            "same command without --no-run"
+        )
+    stored = results.manifest()
+    if stored["kind"] != "sweep":
+        raise invalid_value("out", str(directory), "the results of a sweep")
+    wanted = build_sweep_manifest(
+        inline_sweep_sample_files(request.sweep), request.options.engine, ""
+    )
+    change = describe_spec_change(stored, wanted) or explain_edited_code(directory, stored, wanted)
+    if change:
+        warn_input(f"--no-run shows the stored results as they are, although {change}")
+    return sweep_from_manifest(stored)
 
 
 def _check(request: SweepRequest, directory: Path) -> int:

@@ -2,7 +2,7 @@
 rows.
 
 The results are reproduced if the stored rows match their digest, and every stored value is identical,
-apart from wall-clock times and the last digits of custom metrics. A metric that capray has gained
+apart from the last digits of custom metrics. A metric that capray has gained
 since does not count. The trials run in a temporary directory, so the stored
 results are not modified. The option `--check` of a sweep does the same, after it has checked that
 the sweep describes the stored trials.
@@ -15,7 +15,6 @@ import os
 import shlex
 import sys
 import tempfile
-import textwrap
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import partial
@@ -38,31 +37,16 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.running.trial_rows import rerun_row
 from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.digest_check import digest_of_file
-from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.migration.defaults import has_former_defaults
-from capray.sweep.storage.migration.resuming import (
-    engine_of_unlogged_trials,
-    keep_stored_fixed_seed_count,
-    select_rows_of_second_spellings,
-    with_length_like,
-)
-from capray.sweep.storage.rows import LazyRows, digest, sort_rows_by_key
+from capray.sweep.storage.manifest import Manifest, engine_of_stored_trials
+from capray.sweep.storage.rows import LazyRows, digest
 from capray.sweep.study_framework.installed_definitions import use_installed_definitions
-from capray.sweep.validity.corrections import (
-    CURRENT_REVISIONS,
-    describe_corrections,
-    find_corrections,
-    revisions_of,
-)
 from capray.sweep.validity.matching import (
-    describe_changed_trials,
     describe_spec_change,
-    find_changed_defaults,
 )
 from capray.sweep.validity.provenance import (
+    METRICS_REVISION,
     build_provenance,
 )
 from capray.sweep.validity.row_comparison import (
@@ -73,6 +57,7 @@ from capray.sweep.validity.row_comparison import (
 )
 from capray.user_files.changed_files import find_changed_files
 from capray.user_files.source_notes import temporary_results
+from capray.version import VERSION
 
 if TYPE_CHECKING:
     from capray.commands.support.scripts.answer_check import AnswerChange
@@ -80,10 +65,6 @@ if TYPE_CHECKING:
 
 MOST_SHOWN = 100  # the most differences that --json lists
 WHOLE_ROW = "(row)"  # A difference has this column if only one side has the trial.
-SETTLING_CORRECTION = (
-    'A sweep without `after` now runs each trial until the cluster has settled. Set after = "20s" '
-    "for the former length."
-)
 
 
 def reproduce_directory(directory: Path, engine: str, address: str | None, as_json: bool) -> int:
@@ -92,7 +73,7 @@ def reproduce_directory(directory: Path, engine: str, address: str | None, as_js
     Returns the exit code, which is 0 if the digest and all rows are equal and 1 otherwise.
     """
     manifest = _read_reproducible_manifest(directory, engine)
-    engine = engine or engine_of_unlogged_trials(manifest)
+    engine = engine or engine_of_stored_trials(manifest)
     with use_installed_definitions(manifest):
         if not is_retired(manifest):
             _warn_if_custom_code_changed(manifest, directory)
@@ -116,27 +97,16 @@ def check_stored_sweep(
     missing or incomplete.
     """
     manifest, stored = _read_results_to_check(directory, where.engine, fresh)
-    sweep = inline_sweep_sample_files(keep_stored_fixed_seed_count(sweep, directory))
-    change = describe_spec_change(manifest, build_sweep_manifest(sweep, where.engine, ""))
-    if change or has_former_defaults(manifest):
-        if manifest["kind"] != "sweep":
-            return _report_spec_change(directory, change, as_json)
-        comparable = with_length_like(manifest, sweep.until_settled)
-        stored_sweep = inline_sweep_sample_files(sweep_from_manifest(comparable))
-        if change := describe_changed_trials(stored_sweep, sweep):
-            corrections = find_changed_defaults(comparable, sweep)
-            code = _report_spec_change(directory, change, as_json, corrections)
-            _print_corrections([] if as_json else corrections, manifest)
-            return code
-        # The trials are the same, but the keys and hashes in their rows depend on the spelling.
-        sweep = stored_sweep
+    wanted = build_sweep_manifest(inline_sweep_sample_files(sweep), where.engine, "")
+    # Only the trials count, and not the name under which they were stored.
+    if change := describe_spec_change(manifest, {**wanted, "name": manifest["name"]}):
+        return _report_spec_change(directory, manifest, change, as_json)
     _warn_if_custom_code_changed(manifest, directory)
-    may_be_longer = sweep.until_settled and not manifest["spec"].get("until_settled")
     check_answer = partial(_check_answer, directory, compute_answer)
-    with _run_in_temporary_directory(sweep, where) as rows:
-        return _report_rerun(
-            directory, manifest, stored, rows, as_json, may_be_longer, check_answer
-        )
+    # The keys and hashes in the rows depend on the stored spelling of the trials.
+    spelled = replace(sweep_from_manifest(manifest), files=sweep.files)
+    with _run_in_temporary_directory(spelled, where) as rows:
+        return _report_rerun(directory, manifest, stored, rows, as_json, check_answer)
 
 
 def _check_answer(
@@ -170,15 +140,13 @@ def _read_results_to_check(directory: Path, engine: str, fresh: bool) -> tuple[M
     return manifest, stored
 
 
-def _report_spec_change(
-    directory: Path, change: str, as_json: bool, corrections: Sequence[str] = ()
-) -> int:
+def _report_spec_change(directory: Path, manifest: Manifest, change: str, as_json: bool) -> int:
     """Print how the specification differs from the stored one, and return the exit code."""
     if as_json:
-        report = {"directory": str(directory), "equal": False, "spec_change": change}
-        print(json.dumps(report | ({"corrections": corrections} if corrections else {})))
+        print(json.dumps({"directory": str(directory), "equal": False, "spec_change": change}))
     else:
         print(f"{directory}: DIFFERS: the sweep no longer describes these results: {change}")
+        _print_other_release(manifest)
     return 1
 
 
@@ -211,21 +179,19 @@ def _report_rerun(
     stored: LazyRows,
     rows: Sequence[Row],
     as_json: bool,
-    may_be_longer: bool = False,
     check_answer: Callable[[], AnswerChange | None] = lambda: None,
 ) -> int:
     """Print how the recomputed `rows` compare with the stored rows, and return the exit code.
 
-    `may_be_longer` says that the new trials ran until they had settled, unlike the stored trials.
     `check_answer` is called only if the trials are equal.
     """
     revision, has_user_metrics = (
-        revisions_of(manifest).metrics,
+        manifest.get(METRICS_REVISION, 0),
         has_custom_metrics(manifest["spec"]),
     )
     only_records = is_retired(manifest)
-    compared = (map(_select_record, side) if only_records else side for side in (stored, rows))
-    old_rows, new_rows = compared
+    sides = stored.comparable(), rows
+    old_rows, new_rows = (map(_select_record, it) if only_records else it for it in sides)
     differences = list(row_differences(old_rows, new_rows, revision, has_user_metrics))
     stored_digest = digest_of_file(stored.path)
     # Equal rows have the stored digest by its own rules, whatever columns the rerun adds.
@@ -242,7 +208,6 @@ def _report_rerun(
         )
     elif is_equal:
         _note_new_columns(stored, rows)
-    corrections = _find_corrections(manifest, stored, differences, may_be_longer)
     answer_change = check_answer() if is_equal else None
     has_other_answer = bool(answer_change and answer_change.fails)
     is_equal = is_equal and not has_other_answer
@@ -256,7 +221,6 @@ def _report_rerun(
             "trials": len(rows),
             "differing": len(differences),
             "differences": differences[:MOST_SHOWN],
-            "corrections": corrections,
         }
         if answer_change:
             report["answer_change"] = answer_change.text
@@ -274,7 +238,7 @@ def _report_rerun(
             reason = "some trials have other records"
         print(f"{directory}: DIFFERS: {reason}")
         print_differences(differences, chain(stored, rows))
-        _print_corrections(corrections, manifest)
+        _print_other_release(manifest)
     if answer_change and not as_json:
         print(answer_change.text)
     return 0 if is_equal else 1
@@ -314,38 +278,12 @@ def _describe_mismatch(in_manifest: str, of_stored_rows: str, of_new_rows: str) 
     return f"the stored digest is {in_manifest}, and the new digest is {of_new_rows}"
 
 
-def _find_corrections(
-    manifest: Manifest, stored: LazyRows, differences: Sequence[dict[str, Any]], may_be_longer: bool
-) -> list[str]:
-    """Describe the corrections since the results were stored that can explain their differences."""
-    changed: dict[str, set[str]] = {}
-    for difference in differences:
-        changed.setdefault(difference["key"], set()).add(difference["column"])
-    has_scenarios = manifest["kind"] in ("sweep", "run")
-    found = []
-    for row in stored if changed else ():
-        if (columns := changed.get(row["key"])) and WHOLE_ROW not in columns:
-            scenario = scenario_of_row(manifest, row) if has_scenarios else None
-            applying = find_corrections(
-                revisions_of(manifest), CURRENT_REVISIONS, scenario, columns, [row]
-            )
-            # A corrected metric cannot explain why a trial has another record.
-            found += [it for it in applying if it.is_of_model or "record" not in columns]
-    corrections = describe_corrections(found)
-    if may_be_longer and any("record" in columns for columns in changed.values()):
-        corrections.append(SETTLING_CORRECTION)
-    return corrections
-
-
-def _print_corrections(corrections: Sequence[str], manifest: Manifest) -> None:
-    if corrections:
-        print(f"These corrections since version {manifest.get('version')} can explain that:")
-        for correction in corrections:
-            print(textwrap.fill(correction, 80, initial_indent="- ", subsequent_indent="  "))
-        if manifest["kind"] == "sweep":
-            print("To store the corrected results, run the sweep again, without --check.")
-        else:
-            print("To store the corrected results, repeat the original command with --fresh.")
+def _print_other_release(manifest: Manifest) -> None:
+    if manifest["version"] != VERSION:
+        print(
+            f"capray {manifest['version']} stored these results, and CHANGELOG.md says what has "
+            "changed since."
+        )
 
 
 def _warn_if_custom_code_changed(manifest: Manifest, directory: Path) -> None:
@@ -393,9 +331,7 @@ def rerun(
         if is_retired(manifest):
             sweep = replace(sweep, study="")
         with _run_in_temporary_directory(sweep, where) as rows:
-            second = select_rows_of_second_spellings(sweep, Results(directory).ordered())
-            repeated = [rerun_row(sweep, row) for row in second]
-            yield sort_rows_by_key([*rows, *repeated]) if repeated else rows
+            yield rows
 
 
 @contextmanager
@@ -422,7 +358,7 @@ def _rerun_single_trial(manifest: Manifest, engine: str, address: str | None) ->
 def row_differences(
     there: Iterable[Row], now: Iterable[Row], revision: int = 0, has_user_metrics: bool = False
 ) -> Iterator[dict[str, Any]]:
-    """Yield the values that differ between stored and recomputed rows, except wall-clock times.
+    """Yield the values that differ between stored and recomputed rows.
 
     Both sequences must be sorted by key. A row that only one of them has is a single difference.
     `compare_by_stored_columns` says which columns count that only the recomputed row has.

@@ -29,7 +29,7 @@ LEDGER = ".written-files"
 LEDGER_LINE = re.compile(rb"[0-9a-f]{16} (.+)\n")
 TEXT_PROBE_BYTES = 8000  # As in git, a file is text unless it has a null byte this early.
 
-TRIAL_LOGS = ("failures.jsonl", "ran_on.jsonl", "superseded.jsonl", "disturbed.jsonl")
+TRIAL_LOGS = ("failures.jsonl", "ran_on.jsonl", "disturbed.jsonl")
 TRIAL_FILES = ("trials.jsonl", "trials.jsonl.gz", f"records/{'[0-9a-f]' * 32}.json.xz", *TRIAL_LOGS)
 # Readers take these files as part of the results, so none of them may outlast its trials.
 DERIVED_FILES = (

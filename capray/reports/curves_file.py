@@ -55,11 +55,11 @@ from capray.summaries.curves.axes import (
     line_label,
     select_trials,
 )
-from capray.summaries.curves.correction_notes import note_corrections
 from capray.summaries.curves.curves_csv import curves_as_csv
 from capray.summaries.curves.headings import title_for
 from capray.summaries.curves.metric_paths import MetricPaths, build_metric_paths
 from capray.summaries.curves.named_metrics import require_metric
+from capray.summaries.curves.origin_notes import note_other_origin
 from capray.summaries.curves.panels import (
     AVAILABILITY,
     Curves,
@@ -472,7 +472,7 @@ def _with_real_trials(curves: Curves, real: ResultsSource) -> Curves:
     if not any(points for panel in panels for points in panel.real_points.values()):
         accepts = "trials with a label, size and duration that the simulated result plots"
         raise invalid_value("real", str(real)[:80], accepts)
-    return note_corrections(curves, [(rows, manifest)])
+    return note_other_origin(curves, [manifest])
 
 
 def load_curves(
@@ -504,7 +504,7 @@ def load_curves(
             [row for row in rows if not labels or line_label(row) in labels], where, manifest
         )
     selected = [row for row in rows if not labels or line_label(row) in labels]
-    shown = [(it.rows, it.manifest) for it in several] or [(selected, manifest)]
+    shown = [it.manifest for it in several] or [manifest]
     chosen = with_all_clients([require_metric(name, rows) for name in metrics], selected)
     horizontal = _find_horizontal_metric(x, rows, manifest)
     if several and (horizontal or (by and by != "result")):
@@ -519,7 +519,7 @@ def load_curves(
         chosen = chosen or [AVAILABILITY]
         paths = build_metric_paths(rows, manifest, horizontal, chosen, labels, overlay, statistic)
         titled = paths._replace(title=title or paths.title)
-        return note_corrections(_note_omitted_metrics(titled, chosen), shown)
+        return note_other_origin(_note_omitted_metrics(titled, chosen), shown)
     by = by or (choose_overlaid_settings(selected, x) if overlay and x != CONFIGURATION else "")
     curves = build_curves(rows, manifest, chosen, title, labels, overlay, x, by, statistic)
     if not curves.panels:
@@ -528,7 +528,7 @@ def load_curves(
     plotted = [panel.metric for panel in curves.panels[0]] if chosen else []
     is_own = title and not (curves.point_rows and title == REAL_TITLE)  # Rows have no lines.
     curves = curves._replace(title=title if is_own else title_for(plotted))
-    return note_corrections(_note_omitted_metrics(curves, chosen), shown)
+    return note_other_origin(_note_omitted_metrics(curves, chosen), shown)
 
 
 def _require_labels(labels: Sequence[str], rows: Iterable[Row]) -> None:

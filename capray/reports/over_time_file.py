@@ -40,7 +40,7 @@ from capray.reports.pages.sweep_page import load_report_rows
 from capray.summaries.curves.axes import line_label, select_trials
 from capray.summaries.curves.several_results import rows_for_plotting
 from capray.summaries.over_time.record_rows import NamedRecords, build_record_curves
-from capray.summaries.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.summaries.over_time.time_caption import describe_time_curves, note_origin_of_counts
 from capray.summaries.over_time.time_curves import (
     TIME_TITLE,
     TimeCurves,
@@ -416,6 +416,6 @@ def _build_sizes(
         markers = [it.with_counts(row, window_us) for it, own in beside.items() for row in own]
         counted = [drawn.with_counts(row, window_us) for row in point]
         curves = build_time_curves(counted, names, markers, window_us)
-        shown = [(point, drawn.manifest), *((own, it.manifest) for it, own in beside.items())]
-        sizes.append(note_outdated_counts(curves, shown, window_us))
+        shown = [drawn.manifest, *(it.manifest for it in beside)]
+        sizes.append(note_origin_of_counts(curves, shown))
     return sizes, unreplayed

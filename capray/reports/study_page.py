@@ -19,7 +19,7 @@ from capray.reports.pages.html import HtmlPage, Section, collapsible_section, jo
 from capray.reports.pages.page_commands import split_recorded_command
 from capray.reports.pages.plot_page import write_plot_page
 from capray.reports.pages.report_sections.trial_table import trials_table
-from capray.reports.pages.sections import correction_paragraph
+from capray.reports.pages.sections import origin_paragraph
 from capray.summaries.captions.answer_caveats import describe_answer_caveats
 from capray.summaries.points.plot_series import deadline_of
 from capray.sweep.storage.manifest import Manifest
@@ -116,7 +116,7 @@ def write_study(
     trials = format_count(manifest.get("trials") or 0, "trial")
     HtmlPage(
         f"capray: {manifest.get('name', 'study')}",
-        [correction_paragraph(rows, manifest), answer, *(text for _, _, text in sections)],
+        [origin_paragraph(manifest), answer, *(text for _, _, text in sections)],
         question,
         html.escape(f"{manifest.get('name', '')}; {trials}"),
         nav=[(anchor, heading) for anchor, heading, _ in sections],

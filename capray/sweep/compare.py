@@ -33,7 +33,6 @@ from capray.sweep.comparison.code_differences import (
     has_same_code,
 )
 from capray.sweep.comparison.compared_bounds import find_newly_unbounded_harms
-from capray.sweep.comparison.corrected_values import mark_corrected_values
 from capray.sweep.comparison.paired_trials import compare_paired_trials
 from capray.sweep.comparison.point_differences import (
     SIDES,
@@ -131,7 +130,6 @@ LACKS_STANDARD_ROWS = (
     "metrics. Run that script again to get them"
 )
 INCOMPLETE = "the second result is incomplete, because trials failed or it was interrupted"
-CORRECTION_CLAUSE = "a correction in capray may explain the change"
 
 
 def parse_thresholds(texts: Sequence[str]) -> Thresholds:
@@ -191,7 +189,7 @@ def default_metrics_to_compare(
     common = [
         name
         for name in numbers
-        if not name.startswith(("wall_", AXIS_PREFIX)) and not name.endswith(DECLARATION_SUFFIX)
+        if not name.startswith(AXIS_PREFIX) and not name.endswith(DECLARATION_SUFFIX)
     ]
     # Some anomalies are null in the trials that have none.
     anomalies = [
@@ -245,8 +243,7 @@ class Comparison:
             the configuration are tested together. `new_anomaly` marks an anomaly that the baseline
             lacks, and `in_every_pair` marks a metric that shows a large change with every seed.
             `verdict` sums up these flags in one word, such as `significant` or `tolerated`.
-            `corrected` says that capray corrected the metric or the point's model between the
-            versions that stored the two results. A value that is not judged, because the trials
+            A value that is not judged, because the trials
             differ in length, has the second result's relative length in `length_ratio`.
         spec_differences: A phrase for each parameter in which the specifications of the two results
             differ, such as the time after the heal. Any of them can explain a difference.
@@ -258,7 +255,7 @@ class Comparison:
         inexact_matches: A phrase for each pair of points whose durations are only similar, which
             is possible if a result is real or imported.
         overview: Clauses that say whether the results are identical or how many paired trials
-            differ, and that name different versions of capray, the corrections between them and
+            differ, and that name different versions of capray and
             the user's changed files.
         pairs_agree: Whether the results have paired trials, and none of those pairs differs.
         has_unjudged_metric: Whether a metric that the caller named, a total or a custom fraction
@@ -352,8 +349,6 @@ class Comparison:
             parts.append(f"{len(self.undecided)} undecided, so add seeds")
         if self.spec_differences:
             parts.append("the specifications differ in " + "; ".join(self.spec_differences[:3]))
-        if corrected := [line for line in self.significant if line.get("corrected")]:
-            parts.append(f"corrections in capray may explain {len(corrected)} of the differences")
         return "; ".join([*self.overview, *parts, *self.inexact_matches, *self.caveats])
 
 
@@ -477,7 +472,6 @@ def compare_loaded_results(
     elif not table and not unchecked:
         accepts = "a metric that both results have values for, at one point or more"
         raise invalid_value("measure", " ".join(wanted[:6]), accepts)
-    corrections = mark_corrected_values(table, manifests, (a, b), pairs)
     only_seeds_differ = (
         is_paired and not trials.differing and _differ_only_in_seeds(manifests, a, b, pairs)
     )
@@ -504,7 +498,6 @@ def compare_loaded_results(
         overview=[
             *trials.describe(is_paired),
             *describe_code_differences(*manifests),
-            *corrections,
         ],
         pairs_agree=is_paired and bool(trials.total) and not trials.differing,
         has_unjudged_metric=bool(unjudged),
@@ -739,7 +732,6 @@ def _describe_possible_regressions(table: Sequence[Line]) -> list[str]:
         how = "much worse" if line["worse_if"] else "very different"
         metric = timed_metric_of(line["measure"])
         reason = f"{metric} is {how} in every trial of {name_point(line)}"
-        reason += mention_correction(line)
         if not line["in_every_pair"]:
             reason += ", but the trials are too few for a verdict, so run more seeds"
         reasons.append(reason)
@@ -762,11 +754,6 @@ def _describe_newly_unbounded_harms(
     more = f" (and {format_count(len(found) - 1, 'more value')})" if found[1:] else ""
     what = f"{measure} for {label}, {nodes} nodes, {duration}{more}"
     return [f"the second result may understate {what}, because {reason}"]
-
-
-def mention_correction(line: Line) -> str:
-    """Return a remark to print after a change that a bug fix in capray may explain, or else ""."""
-    return f" ({CORRECTION_CLAUSE})" if line.get("corrected") else ""
 
 
 def name_point(line: Line) -> str:

@@ -3,7 +3,8 @@
 `run_sweep` has five steps, whose details are in the folder `running/`:
 
 1. Plan the trials (`stages.py`).
-2. Open the engine (`sweep_engine.py`) and the results directory (`stored_sweep.py`).
+2. Open the engine (`sweep_engine.py`) and the results directory (`stored_sweep.py`). If the
+   stored rows cannot be reused, the next steps write a new directory beside them (`rerun.py`).
 3. Run the trials that the directory lacks. With a stopping rule, further stages add seeds.
 4. Append each trial's row (`trial_rows.py`) as soon as the trial ends, and show the progress.
 5. Finish the directory with its tables and its digest.
@@ -19,6 +20,7 @@ from capray.errors import spell_options_as
 from capray.ray_actors.engines.engine import EngineConfig, make_engine_config
 from capray.ray_actors.jobs.job_ledger import JobLedger
 from capray.sweep.grid import Sweep, inline_sweep_sample_files
+from capray.sweep.rerun import rerunning
 from capray.sweep.results import Results
 from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.cluster_notes import report_cluster_use
@@ -34,6 +36,7 @@ from capray.sweep.user_measures import Function, register_user_measures
 ARGUMENTS = {  # The argument of `run_sweep` that stands for each option of `capray sweep`.
     "--out": "directory",
     "--fresh": "fresh=True",
+    "--no-run": "capray.Results(directory)",
     "--engine": "engine",
     "--address": "address",
     "--in-flight": "in_flight",
@@ -64,9 +67,9 @@ def run_sweep(
 
     Trials that the directory already has are not run again. Each trial is stored as soon as it
     ends, so an interrupted sweep loses only the trials that were running. The sweep may have more
-    configurations, cluster sizes, durations or seeds than the stored sweep. For a further or an
-    edited custom metric, the stored trials are replayed. Their rows are then replaced, and kept in
-    superseded.jsonl. The same happens if an upgrade of capray has corrected stored trials.
+    configurations, cluster sizes, durations, seeds or custom metrics than the stored sweep. If other
+    code has computed the stored rows, all trials run again. Stored results that differ from the new
+    ones are then kept in the directory's folder `earlier/`.
 
     Args:
         sweep: The specification of the sweep.
@@ -121,23 +124,33 @@ def run_sweep(
         manifest = build_sweep_manifest(runner.sweep, config.engine, command)
 
         running.enter_context(runner.start(sample.jobs))  # It refuses before anything is written.
-        reruns = runner.make_rerunner()
         with (
-            results.open_for_writing(manifest, reruns, fresh) as index,
-            report_cluster_use(runner.session, results.path, index),
+            results.open_for_writing(manifest, fresh),
+            report_cluster_use(runner.session, results.path),
         ):
-            runner.set_aside_spoiled_trials(manifest, index)
-            stored = StoredSweep(runner.sweep, results, manifest, index)
-            stored.resume(reruns)
-
-            tracker = ProgressTracker(stored, observer)
-            for stage in plan_stages(sample, stored, runner.forecast):
-                _run_stage(stage, runner, stored, tracker)
-            stored.raise_if_trials_failed(tracker.total)
-
+            if reason := runner.prepare_stored_trials():
+                observer.begin_rerun()
+                with rerunning(results, reason, runner.explain_outdated_rows) as rerun:
+                    _run_missing_trials(sample, runner, rerun).finish()
+                stored = StoredSweep(runner.sweep, results)
+            else:
+                stored = _run_missing_trials(sample, runner, results)
             running.close()
             stored.finish(ended)
     return Results(directory)
+
+
+def _run_missing_trials(sample: Stage, runner: SweepEngine, results: ResultsWriter) -> StoredSweep:
+    """Run the trials that the open directory `results` lacks. Raises TrialsFailed if any fails."""
+    results.print_source_notes()
+    if runner.session is not None:
+        runner.session.stored_rows = results.offsets  # A lost connection reports their number.
+    stored = StoredSweep(runner.sweep, results)
+    tracker = ProgressTracker(stored, runner.observer)
+    for stage in plan_stages(sample, stored, runner.forecast):
+        _run_stage(stage, runner, stored, tracker)
+    stored.raise_if_trials_failed(tracker.total)
+    return stored
 
 
 def _run_stage(
@@ -147,7 +160,7 @@ def _run_stage(
 
     Raises TrialsFailed if the engine loses a trial or returns one twice.
     """
-    jobs = [job for job in stage.jobs if not stored.claim(stage.row_keys_of_job(job.key))]
+    jobs = [job for job in stage.jobs if not stored.has_rows(stage.row_keys_of_job(job.key))]
     if jobs:
         runner.forecast(jobs)
     tracker.begin_stage(stage, jobs)

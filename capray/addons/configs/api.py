@@ -19,9 +19,6 @@ def simulate_faults(
 ) -> dict[str, Any]:
     """Simulate the usual faults on a cluster, as `capray run --config FILE --json` does.
 
-    The trials run in worker processes, so a script must call this function under
-    `if __name__ == "__main__":`.
-
     The result has these entries besides the fields of `config`:
 
     summary: The worst row of the table, with its caveats.

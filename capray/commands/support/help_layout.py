@@ -17,7 +17,16 @@ SWEEP_SECTIONS = {
         *("--total-rate", "--keys", "--zones", "--config", "--measure"),
     ),
     "How many trials to run": ("--scale", "--seeds", "--until-interval", "--max-seeds"),
-    "Results and output": ("--out", "--fresh", "--check", "--open", "--all", "--json", "--help"),
+    "Results and output": (
+        "--out",
+        "--fresh",
+        "--check",
+        "--no-run",
+        "--open",
+        "--all",
+        "--json",
+        "--help",
+    ),
     "Where trials run": ("--engine", "--address", "--database", "--server-path"),
     "Tuning Ray": (
         *("--in-flight", "--nodes-per-actor", "--fleets", "--placement"),

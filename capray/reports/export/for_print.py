@@ -33,12 +33,12 @@ from capray.reports.pages.report_sections.labels_and_captions import (
 )
 from capray.summaries.captions.display_names import add_display_names, variants_of
 from capray.summaries.curves.axes import DURATION, NODES, value_with_most
-from capray.summaries.curves.correction_notes import note_corrections
 from capray.summaries.curves.curves_csv import curves_as_csv
 from capray.summaries.curves.metric_paths import (
     build_metric_paths,
     drop_stale_reads_of_logs,
 )
+from capray.summaries.curves.origin_notes import note_other_origin
 from capray.summaries.curves.panels import (
     AVAILABILITY,
     STALE_READS,
@@ -52,7 +52,7 @@ from capray.summaries.headline.summary_by_database import (
     durations_by_size,
     summarize_partition,
 )
-from capray.summaries.over_time.time_caption import describe_time_curves, note_outdated_counts
+from capray.summaries.over_time.time_caption import describe_time_curves, note_origin_of_counts
 from capray.summaries.over_time.time_curves import (
     TIME_TITLE,
     TimeCurves,
@@ -137,9 +137,9 @@ def build_print_figures(
     nodes, length = default_size_and_duration(manifest, normalized)
     summary = summarize_partition(normalized, nodes, length, deadline_us, manifest)
     svgs = _draw_headline(summary, width)
-    shown = [(rows, manifest)]
+    shown = [manifest]
     drawn = {
-        name: _draw_for_width(note_corrections(every_metric, shown), width)
+        name: _draw_for_width(note_other_origin(every_metric, shown), width)
         for name, every_metric in _build_metric_curves(normalized, manifest, nodes, length).items()
     }
     lengths = durations_by_size(normalized)[nodes]
@@ -159,7 +159,7 @@ def build_print_figures(
     numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
     metrics = dict.fromkeys(it.column for it in (*SUMMARY, *select_measure_columns(normalized)))
     numbers |= {name: as_csv(normalized, COLUMNS.get(name, [*metrics])) for name in drawn}
-    curves = curves or note_corrections(build_curves(normalized, manifest, x=x, by=by), shown)
+    curves = curves or note_other_origin(build_curves(normalized, manifest, x=x, by=by), shown)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
         svgs["curves"] = _draw_for_width(curves, width)
@@ -168,11 +168,11 @@ def build_print_figures(
     has_reads = any(best_estimate(normalized, column) for column in STALE)
     if has_reads and any(it.metric == AVAILABILITY for row in curves.panels for it in row):
         paths = build_metric_paths(normalized, manifest, STALE_READS, [AVAILABILITY])
-        svgs["signature"] = _draw_for_width(note_corrections(paths, shown), width)
+        svgs["signature"] = _draw_for_width(note_other_origin(paths, shown), width)
         numbers["signature"] = as_csv(drop_stale_reads_of_logs(normalized), TRADE_OFF)
     if over_time := next(build_stored_time_curves(normalized), None):
         numbers["over-time"] = time_curves_as_csv([over_time])
-        svgs |= _draw_over_time(note_outdated_counts(over_time, shown), width)
+        svgs |= _draw_over_time(note_origin_of_counts(over_time, shown), width)
     return {**svgs, **drawn}, numbers
 
 

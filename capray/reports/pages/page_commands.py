@@ -5,13 +5,13 @@ which the reader lacks, it omits private values, and its `--fresh` would delete 
 """
 
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from capray.common.import_guard import SOURCES
 from capray.common.plain_data import Row
 from capray.common.private_paths import publishable_command
 from capray.record.stored_records import is_real
-from capray.summaries.curves.correction_notes import describe_pending_corrections
+from capray.summaries.curves.origin_notes import describe_other_origin
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.storage.manifest import Manifest
 
@@ -21,8 +21,8 @@ REPLAYS = "This command replays the trial and prints its digest ({digest})."
 REPLAYS_FIRST = "This command replays the first trial of this point."
 SIMULATES_REAL = "A real trial cannot be replayed. This command simulates the same scenario."
 SIMULATES_OUTDATED = (
-    "This command simulates the same scenario. Its result may differ, because a later version of "
-    "capray corrected the simulation or a metric."
+    "This command simulates the same scenario. Its result may differ, because this version of "
+    "capray did not compute the stored trial."
 )
 
 
@@ -35,14 +35,14 @@ def build_reproduce_command(manifest: Manifest) -> str:
     return f"PYTHONPATH={SOURCES} capray reproduce ."
 
 
-def describe_replays(rows: Sequence[Row], manifest: Manifest, are_means: bool = False) -> str:
-    """Return the sentence that introduces the command of each of a result's `rows`.
+def describe_replays(manifest: Manifest, are_means: bool = False) -> str:
+    """Return the sentence that introduces the command of each trial of a result.
 
     The sentence promises a digest only if the command gives that digest.
     """
     if is_real(manifest):
         return SIMULATES_REAL
-    if describe_pending_corrections([(rows, manifest)]):
+    if describe_other_origin([manifest]):
         return SIMULATES_OUTDATED
     return REPLAYS_FIRST if are_means else REPLAYS
 

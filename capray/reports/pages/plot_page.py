@@ -9,7 +9,7 @@ from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.reports.pages.curves_html import curves_as_page
 from capray.reports.pages.figure_html import figure_as_html
 from capray.reports.pages.html import Section, figure_page_text
-from capray.summaries.curves.correction_notes import describe_pending_corrections, note_corrections
+from capray.summaries.curves.origin_notes import describe_other_origin, note_other_origin
 from capray.summaries.curves.panels import Curves
 from capray.sweep.results import Results
 
@@ -29,9 +29,9 @@ def write_plot_page(
         narrow: The Plotly figure or the drawing that replaces `figure` on a phone.
     """
     results = Results(directory)
-    shown = [(results.ordered(), results.manifest())] if results.manifest_path.exists() else []
+    shown = [results.manifest()] if results.manifest_path.exists() else []
     if isinstance(figure, Curves):
-        figure = note_corrections(figure, shown)
+        figure = note_other_origin(figure, shown)
         caption = f"{figure.caption} {caption}".strip()
         page = curves_as_page(figure._replace(title=figure.title or title, caption=caption))
     else:
@@ -40,7 +40,7 @@ def write_plot_page(
         else:
             own_title, body = figure_as_html("alone", figure, narrow)
             title = own_title or title
-        caption = f"{caption} {describe_pending_corrections(shown)}".strip()
+        caption = f"{caption} {describe_other_origin(shown)}".strip()
         page = figure_page_text(title, body, f"<p class=caption>{escape(caption)}</p>")
     path = clear_links(directory, PLOT_PAGE)
     write_file("plot", path, page)

@@ -27,7 +27,7 @@ from capray.record.record import Record
 from capray.reports.pages.html import LESSON, HtmlPage, Section, collapsible_section
 from capray.reports.pages.report_sections.labels_and_captions import definition_of
 from capray.reports.pages.report_sections.trial_section import trial_section
-from capray.reports.pages.sections import correction_paragraph, run_section
+from capray.reports.pages.sections import origin_paragraph, run_section
 from capray.summaries.points.estimate_text import show_value
 from capray.sweep.storage.manifest import Manifest
 
@@ -76,7 +76,7 @@ def write_run(
         title, heading = story.title or title, story.line
         first = f"<section id=story><p>{escape(outcome)}</p>{story.steps}</section>"
     sections: list[Section | str] = [
-        correction_paragraph([row], manifest),
+        origin_paragraph(manifest),
         first,
         verdicts and f"<section id=verdicts><dl class=run>{verdicts}</dl></section>",
         trial_section([trial], notes=notes, fault_details=[fault_details], alone=True),

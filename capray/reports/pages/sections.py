@@ -6,7 +6,7 @@ definitions of the metrics.
 
 import html
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.plain_data import Row
@@ -21,7 +21,7 @@ from capray.reports.pages.report_sections.labels_and_captions import (
 )
 from capray.summaries.captions.unsettled_trials import summarize_unsettled_trials
 from capray.summaries.curves.caption import describe_real_servers
-from capray.summaries.curves.correction_notes import describe_pending_corrections
+from capray.summaries.curves.origin_notes import describe_other_origin
 from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.running.trial_locations import describe_where_trials_ran
 from capray.sweep.storage.manifest import Manifest
@@ -156,7 +156,7 @@ def definitions_section() -> Section:
     )
 
 
-def correction_paragraph(rows: Iterable[Row], manifest: Manifest) -> str:
+def origin_paragraph(manifest: Manifest) -> str:
     """Return the HTML line that opens a report whose values may be outdated, or else ""."""
-    line = describe_pending_corrections([(rows, manifest)])
-    return line and f"<p id=corrections>{html.escape(line)}</p>"
+    line = describe_other_origin([manifest])
+    return line and f"<p id=origin>{html.escape(line)}</p>"

@@ -43,8 +43,8 @@ from capray.reports.pages.report_sections.trial_table import (
     trials_table,
 )
 from capray.reports.pages.sections import (
-    correction_paragraph,
     definitions_section,
+    origin_paragraph,
     render_caption,
     run_section,
     summarize_engines,
@@ -225,7 +225,7 @@ def _build_page(
 ) -> HtmlPage:
     return HtmlPage(
         f"capray: {manifest.get('name', 'report')}",
-        [correction_paragraph(rows, manifest), *sections],
+        [origin_paragraph(manifest), *sections],
         heading,
         _kicker(rows, manifest),
         summarize_engines(manifest),

@@ -21,8 +21,8 @@ from capray.summaries.curves.axes import (
     own_line_label,
     point_of,
 )
-from capray.summaries.curves.correction_notes import note_corrections
 from capray.summaries.curves.headings import title_for
+from capray.summaries.curves.origin_notes import note_other_origin
 from capray.summaries.curves.panels import (
     MOST_OVERLAID,
     Curves,
@@ -100,7 +100,7 @@ def build_comparison_curves(
         titles = join_titles([metric.title for metric in lone])
         notes.append(f"{titles}: only one result has values, so the figure omits these panels.")
     curves = curves._replace(caption=" ".join([*notes, curves.caption]))
-    return note_corrections(curves, [(it.rows, it.manifest) for it in results])
+    return note_other_origin(curves, [it.manifest for it in results])
 
 
 def _fits_side_by_side(curves: Curves) -> bool:

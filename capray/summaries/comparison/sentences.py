@@ -324,16 +324,3 @@ def describe_changed_specs(differences: Sequence[str]) -> str:
     more = len(differences) - MOST_SETTINGS
     rest = [format_count(more, "more parameter")] if more > 0 else []
     return f"The specifications differ in {join_names([*differences[:MOST_SETTINGS], *rest])}."
-
-
-def describe_corrected_metrics(table: Sequence[Line]) -> list[str]:
-    """Return a list with one sentence that names the changes that a fix in capray may explain.
-
-    If different versions of capray produced the two results, a fix between those versions can be
-    the only cause of a change. The list is empty if there is no such change.
-    """
-    changed = (line for line in table if is_decided(line) or line["undecided"])
-    names = dict.fromkeys(name_metric(it["measure"]) for it in changed if it["corrected"])
-    return (
-        [f"A correction in capray may explain these changes: {'; '.join(names)}."] if names else []
-    )

@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from capray.common.theme import format_count, join_names, name_or_count_configurations
 from capray.errors import warn_input
-from capray.measures.measure import WINDOW_COUNTS
 from capray.replica import SECOND
 from capray.summaries.captions.conditions import describe_conditions
 from capray.summaries.curves.caption import (
@@ -17,10 +16,11 @@ from capray.summaries.curves.caption import (
     describe_workload,
     warn_of_other_scenarios,
 )
-from capray.summaries.curves.correction_notes import ShownResult, describe_pending_corrections
+from capray.summaries.curves.origin_notes import describe_other_origin
 from capray.summaries.headline.sentences import format_partition_duration
-from capray.summaries.over_time.time_curves import Overlap, TimeCurves, has_counts
+from capray.summaries.over_time.time_curves import Overlap, TimeCurves
 from capray.summaries.points.plot_series import BROKE
+from capray.sweep.storage.manifest import Manifest
 
 MOST_NAMED = 4  # More configurations than this are only counted.
 OVERLAP_REASONS: dict[Overlap, str] = {
@@ -80,19 +80,12 @@ def describe_time_curves(curves: TimeCurves) -> TimeCaption:
     return TimeCaption(list(filter(None, opening)), list(filter(None, conditions)), caveats)
 
 
-def note_outdated_counts(
-    curves: TimeCurves, results: Sequence[ShownResult], window_us: int = 0
-) -> TimeCurves:
-    """Return the figure with a warning if capray has since fixed a bug that may affect its counts.
+def note_origin_of_counts(curves: TimeCurves, manifests: Sequence[Manifest]) -> TimeCurves:
+    """Return the figure with a warning in its caption if another release stored its trials.
 
-    The warning goes into the caption, and is also printed. It concerns only trials whose stored
-    request counts are plotted. The other trials were counted afresh by this version, because their
-    stored counts did not fit the plotted interval length `window_us`.
+    The warning is also printed.
     """
-    counted = [
-        ([it for it in rows if has_counts([it], window_us)], manifest) for rows, manifest in results
-    ]
-    if not (line := describe_pending_corrections(counted, [WINDOW_COUNTS])):
+    if not (line := describe_other_origin(manifests)):
         return curves
     warn_input(line)
     return curves._replace(notes=[line])

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
-from capray.measures.corrections import is_known_at_revision
+from capray.measures.revisions import is_known_at_revision
 from capray.sweep.comparison.code_differences import join_first_names
 from capray.sweep.comparison.point_matching import Place, group_by_point, match_points, place_of
 from capray.sweep.storage.compact_rows import column_names
@@ -103,9 +103,9 @@ def compare_paired_trials(
 
 
 def _metric_columns(rows: Iterable[Row]) -> set[str]:
-    """Return the columns that hold a trial's outcome, and not its name or its wall-clock time."""
+    """Return the columns that hold a trial's outcome, and not its name."""
     columns = set(column_names(rows)) - NON_METRIC_COLUMNS
-    return {name for name in columns if not name.startswith(("wall_", AXIS_PREFIX))}
+    return {name for name in columns if not name.startswith(AXIS_PREFIX)}
 
 
 def _hash_trials(

@@ -130,3 +130,14 @@ def parse_stopping_rule(text: str, seeds: int, max_seeds: int | None = None) -> 
         raise invalid_value("until-interval", text, accepts)
     limit = DEFAULT_SEED_FACTOR * seeds if max_seeds is None else max_seeds
     return SeedStoppingRule(measure=measure, width=number, max_seeds=limit)
+
+
+def convert_stopping_rule(rule: object) -> SeedStoppingRule:
+    """Return a stopping rule that may be given as a dictionary. Raises InputError if it is invalid."""
+    try:
+        return msgspec.convert(rule, SeedStoppingRule)
+    except msgspec.ValidationError:
+        accepts = (
+            'a dictionary such as {"measure": "availability", "width": 0.02, "max_seeds": 100}'
+        )
+        raise invalid_value("until", rule, accepts) from None

@@ -4,7 +4,7 @@ Neither fact goes into the results, because users share those and an address can
 """
 
 import socket
-from collections.abc import Iterator, Sized
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -14,14 +14,11 @@ from capray.ray_actors.engines.ray_session import RaySession
 
 
 @contextmanager
-def report_cluster_use(session: RaySession | None, directory: Path, rows: Sized) -> Iterator[None]:
+def report_cluster_use(session: RaySession | None, directory: Path) -> Iterator[None]:
     """Wrap the run of a sweep, and print notes on its Ray cluster and its results directory.
 
     Before the `with` block, a note warns if `directory` lies in Ray's temporary working directory.
     After it, notes name the cluster that was used and, in a Ray job, the directory.
-
-    `rows` is the sweep's collection of stored trials, which grows while it runs. If the connection
-    to the cluster is lost, the error message uses it to say how many trials are stored.
     """
     place = f"{quote(str(directory.resolve()))} on the machine {socket.gethostname()}"
     if is_in_uploaded_folder(directory):
@@ -30,8 +27,6 @@ def report_cluster_use(session: RaySession | None, directory: Path, rows: Sized)
             "delete and which changes with every edit of your files. To keep the results and resume "
             "from them, give --out an absolute path."
         )
-    if session is not None:
-        session.stored_rows = rows
     yield
     if session is not None and session.used_cluster:
         print_note(f"The trials ran on the Ray cluster at {session.used_cluster}.")

@@ -45,8 +45,8 @@ class ProgressObserver:
     def show(self, progress: Progress) -> None:
         """Show the state of the sweep, at the start of a stage and after each trial."""
 
-    def show_verified(self, done: int, total: int) -> None:
-        """Show how many stored trials have been verified, before any new trial runs."""
+    def begin_rerun(self) -> None:
+        """Note that the coming rows will not appear in the results directory until the last one."""
 
     def show_status(self, status: str) -> None:
         """Show how many CPUs of the Ray cluster are in use, or what the sweep is waiting for."""
@@ -103,11 +103,6 @@ class ProgressLine(ProgressObserver):
         if trials_left and cost_left > 0 and timed_cost > 0:
             return spent * cost_left / timed_cost
         return spent * trials_left / (progress.ended - self.untimed.ended)
-
-    def show_verified(self, done: int, total: int) -> None:
-        self.counts = f"{done}/{total} stored trials verified"
-        self.fraction_done = done / total
-        self._draw(is_last=False)
 
     def show_status(self, status: str) -> None:
         self.cluster_status = status

@@ -4,16 +4,17 @@ Finished rows do not stay in memory, apart from bookkeeping such as their keys a
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any, cast, get_args
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.errors import (
+    InputError,
     TrialFailure,
     TrialsFailed,
-    print_note,
 )
+from capray.measures.descriptions import descriptions_of
 from capray.measures.measure import find_column
 from capray.policies import load
 from capray.ray_actors.cluster.worker_bootstrap import MISSING_FILE_REMEDY
@@ -37,23 +38,11 @@ from capray.sweep.running.trial_locations import RanOnLog
 from capray.sweep.running.trial_replay import replay_command
 from capray.sweep.specification.axes import is_field_of_link
 from capray.sweep.specification.study_registry import load_study
-from capray.sweep.storage.digest_check import digest_of_file
-from capray.sweep.storage.manifest import Manifest, new_manifest
-from capray.sweep.storage.migration.resuming import (
-    engine_of_unlogged_trials,
-)
-from capray.sweep.storage.old_files import SUPERSEDED_FILE
+from capray.sweep.storage.manifest import Manifest, engine_of_stored_trials, new_manifest
+from capray.sweep.storage.replacement import RERUN, delete_folder
 from capray.sweep.storage.rows import LazyRows
-from capray.sweep.validity.corrections import describe_corrections
-from capray.sweep.validity.private_cache import delete_rerun_rows
+from capray.sweep.user_measures import load_user_measures
 from capray.sweep.validity.provenance import build_provenance
-from capray.sweep.validity.superseded_rows import (
-    note_digests,
-    note_superseded_rows,
-    replace_rows,
-    supersede_rows,
-)
-from capray.sweep.validity.verification import TrialRerunner, Verification
 from capray.user_files.source_notes import are_results_temporary
 
 MISSING_FILE_ERROR = re.compile("FileNotFoundError|ModuleNotFoundError|No such file")
@@ -73,8 +62,15 @@ def build_sweep_manifest(sweep: Sweep, engine: str, command: str) -> Manifest:
     custom = sorted({variant.policy for variant in sweep.variants if ":" in variant.policy})
     if defaults := {policy: _list_default_settings(policy) for policy in custom}:
         manifest["default_settings"] = defaults  # A comparison names them without an import.
-    if sweep.study and (titles := load_study(sweep.study).titles):
-        manifest["metric_titles"] = dict(titles)  # A reader of the results never runs the study.
+    # A reader of the results never runs a study or a custom metric.
+    titles = dict(load_study(sweep.study).titles) if sweep.study else {}
+    for _, function in load_user_measures(sweep.measures):
+        for column, (title, unit) in descriptions_of(function).items():
+            titles[column] = title
+            if unit:
+                manifest.setdefault("metric_units", {})[column] = unit
+    if titles:
+        manifest["metric_titles"] = titles
     return manifest
 
 
@@ -106,65 +102,27 @@ def _list_labels_without_tcp(sweep: Sweep) -> list[str]:
 class StoredSweep:
     """The trials of a sweep in a directory that `ResultsWriter.open_for_writing` has opened.
 
-    Call `resume`, then `begin_stage` and `append` for each stage with missing trials, and `finish`.
+    Call `begin_stage` and `append` for each stage with missing trials, and then `finish`.
     """
 
-    def __init__(
-        self, sweep: Sweep, results: ResultsWriter, manifest: Manifest, index: dict[str, int]
-    ) -> None:
+    def __init__(self, sweep: Sweep, results: ResultsWriter) -> None:
         self.sweep = sweep
         self.results = results
-        self.manifest = manifest
-        self.index = index
+        self.manifest = results.wanted
+        self.index = results.offsets
         self.log = RanOnLog(results.path)
         self.stored_manifest = results.manifest()
-        self.reused = len(index)  # The rows of earlier runs that no correction has replaced.
-        self.uncorrected_digest = ""  # The digest before `resume`, if that has replaced rows.
-        self.surplus: set[str] = set()  # The keys of the rows that no stage has needed so far.
+        self.reused = len(self.index)  # The rows of earlier runs.
         self.has_run_trials = False
         self.failed = 0
         self.first_error = ""  # The last line of the first failed trial's error.
         self.has_worker_lacked_file = False
         self.stopping_values: dict[str, Any] = {}  # The stopping rule's metric, by trial key.
-
-    def resume(self, reruns: TrialRerunner) -> None:
-        """Take over the rows of earlier runs, and replace those whose values have changed.
-
-        The cause is a correction, or a further or an edited custom metric. `reruns` has computed the
-        new rows, when the directory was opened. The old rows move to superseded.jsonl.
-        """
-        verified = self.results.verification
-        if verified and self.index and (verified.corrections or verified.changed_metrics):
-            self._replace_rows(verified, reruns.sites)
-        for row in LazyRows(self.results.trials_path, self.index) if self.sweep.until else ():
+        for row in LazyRows(results.trials_path, self.index) if sweep.until else ():
             self._remember_stopping_value(row)
-        # With corrected values, a point may need fewer seeds than it has.
-        if self.sweep.until and (self.results.path / SUPERSEDED_FILE).exists():
-            self.surplus = set(self.index)
 
-    def _replace_rows(self, verified: Verification, sites: Mapping[str, Site]) -> None:
-        """Store the rows that `verified` has computed anew, and the manifest that describes them."""
-        results = self.results
-        # A real trial on a busy machine may have been set aside since its verification.
-        rows = {key: row for key, row in verified.replacements.items() if key in self.index}
-        if rows:
-            self.uncorrected_digest = digest_of_file(results.trials_path)
-            rules = describe_corrections(verified.corrections)
-            note_superseded_rows(results, len(rows), len(self.index), rules)
-        self._log_reused_trials()
-        for key in filter(sites.__contains__, rows):  # A real trial was only measured again.
-            self.log.add([key], sites[key], rows[key]["nodes"])
-        kept_columns = frozenset() if verified.changed_metrics else results.custom_columns
-        results.custom_columns = kept_columns.union(verified.custom_columns)
-        replace_rows(results, self.index, rows, self.manifest)
-        delete_rerun_rows(results.path)
-        self.reused = len(self.index) - len(rows)
-        for key in rows:
-            verified.remember_new_row(self.index[key])
-
-    def claim(self, keys: list[str]) -> bool:
-        """Note that the sweep needs the rows with these keys, and return whether all are stored."""
-        self.surplus.difference_update(keys)
+    def has_rows(self, keys: list[str]) -> bool:
+        """Return whether the rows with these keys are all stored."""
         return all(key in self.index for key in keys)
 
     def begin_stage(self) -> None:
@@ -173,7 +131,7 @@ class StoredSweep:
         self._log_reused_trials()
         if not self.failed:
             self.results.clear_failures()
-            self.results.update_manifest(self.manifest)
+            self.results.write_manifest(self.manifest)
 
     def append(self, job: Job, sharing: list[Point], outcome: Outcome, site: Site) -> Row:
         """Store the metrics or the error of a trial for each of the points `sharing` it.
@@ -187,6 +145,11 @@ class StoredSweep:
             if site.kind in ("tasks", "actors") and MISSING_FILE_ERROR.search(outcome):
                 self.has_worker_lacked_file = True
             return {}
+        for column in (it for it in places[0] if outcome.get(it, places[0][it]) != places[0][it]):
+            raise InputError(
+                f"study: `row_of` returned {column!r}, which is a coordinate of the trial. Return "
+                f"it under another name, such as 'custom_{column}'"
+            )
         # The log comes first, so that a kill cannot leave a row whose engine is unknown.
         self.log.add(keys, site, job.scenario.nodes)
         for place in places:
@@ -200,7 +163,7 @@ class StoredSweep:
         The missing lines are derived from the stored manifest.
         """
         self.log.restore_from_totals(self.index, self.stored_manifest)
-        self.log.add_unlogged_trials(self.index, engine_of_unlogged_trials(self.stored_manifest))
+        self.log.add_unlogged_trials(self.index, engine_of_stored_trials(self.stored_manifest))
 
     def raise_if_trials_failed(self, total: int) -> None:
         """Raise TrialsFailed with the first error, if any of the `total` trials has failed."""
@@ -211,26 +174,23 @@ class StoredSweep:
             kept = f"{len(self.index)} {'trial is' if len(self.index) == 1 else 'trials are'} kept"
             replay = f"{self.results.failures_path} has a command that replays each failure"
             text += f" ({replay}); the other {kept}"
+        if self.results.destination != self.results.path:
+            text += f". The results in {self.results.destination} are unchanged"
         raise TrialsFailed(
             text + (f". {MISSING_FILE_REMEDY}" if self.has_worker_lacked_file else "")
         )
 
-    def finish(self, ended: Callable[[], None]) -> None:
+    def finish(self, ended: Callable[[], None] = lambda: None) -> None:
         """Write the sweep's final manifest and tables, unless the directory already has them.
 
         The callback `ended` runs before the tables of new results are written.
         """
-        if self.surplus:
-            print_note(
-                f"Moving {len(self.surplus):,} more of the stored trials to {SUPERSEDED_FILE}, "
-                "because the corrected results need fewer seeds."
-            )
-            supersede_rows(self.results, self.index, list(self.surplus), self.manifest)
+        delete_folder(self.results.path, RERUN)  # The user may have reverted an edit.
         if self.has_run_trials or not self.results.digest_if_complete(
             self.manifest, len(self.index)
         ):
             self._log_reused_trials()
-            self.results.sort_rows(self.index)
+            self.results.sort_rows()
             counts = self.log.count_trials_by_where_they_ran(self.index)
             manifest = cast(Manifest, {**self.manifest, **counts})
             self.results.write_manifest(manifest)  # The report, which `ended` starts, reads it.
@@ -238,8 +198,6 @@ class StoredSweep:
             self.results.finish(manifest)
         else:
             ended()
-        if self.uncorrected_digest:
-            note_digests(self.uncorrected_digest, self.results.digest())
 
     def _record_failure(self, places: list[Row], failure: TrialFailure) -> None:
         """Write a trial's error to failures.jsonl, with a shell command that replays the trial.
@@ -253,8 +211,7 @@ class StoredSweep:
         self.first_error = self.first_error or failure.reason
 
     def _append_row(self, row: Row) -> None:
-        """Append a result row to trials.jsonl, and remember its byte offset in that file."""
-        self.index[row["key"]] = self.results.append(row)
+        self.results.append(row)
         self._remember_stopping_value(row)
 
     def _remember_stopping_value(self, row: Row) -> None:

@@ -9,6 +9,8 @@ from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 
 from capray.common.addon_hooks import AddonHook
+from capray.common.import_guard import SOURCES
+from capray.common.plain_data import Row
 from capray.ray_actors.engines.engine import REAL, Engine, EngineConfig
 from capray.ray_actors.engines.ray_session import RaySession
 from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site
@@ -18,11 +20,12 @@ from capray.sweep.running.driver_check import DriverCheck
 from capray.sweep.running.progress import ProgressObserver
 from capray.sweep.running.stages import Stage
 from capray.sweep.running.trial_cost import warn_about_large_trials
-from capray.sweep.running.trial_rows import make_row_builder
-from capray.sweep.storage.manifest import Manifest
+from capray.sweep.running.trial_rows import make_row_builder, rerun_row
+from capray.sweep.storage.rows import LazyRows
 from capray.sweep.storage.trials_file import stored_file
-from capray.sweep.validity.sweep_reruns import SweepRerunner
-from capray.sweep.validity.verification import TrialRerunner
+from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS
+from capray.sweep.validity.reuse import explain_outdated_rows
+from capray.sweep.validity.spot_check import check_cheapest_trials, find_foreign_trials
 
 
 @dataclass
@@ -47,11 +50,24 @@ class SweepEngine(ABC):
         """Start the engine until the block ends. Raises InputError if it cannot run `jobs`."""
 
     @abstractmethod
-    def make_rerunner(self) -> TrialRerunner:
-        """Return the object that recomputes stored rows, so that a resumed sweep can verify them."""
+    def prepare_stored_trials(self) -> str:
+        """Return why the trials in the open results must run again, or "" if they can be reused."""
 
-    def set_aside_spoiled_trials(self, manifest: Manifest, index: dict[str, int]) -> None:
-        """Remove the stored trials that must run again. A simulated trial is never spoiled."""
+    def explain_outdated_rows(self, results: ResultsWriter) -> str:
+        """Return a clause that says why the sweep cannot reuse the rows of `results`, or else ""."""
+        wanted, rows = self.results.wanted, LazyRows(results.trials_path, results.index())
+        if not rows:
+            return ""
+        if reason := explain_outdated_rows(results.path, wanted):
+            return reason
+        if not results.complete() and (foreign := find_foreign_trials(self.sweep, rows)):
+            return f"the stored row {foreign[0]} belongs to no trial of this run"
+        has_user_code = SOURCES in wanted or HAS_UNKNOWN_INPUTS in wanted
+        return check_cheapest_trials(rows, self.recompute_row) if has_user_code else ""
+
+    @abstractmethod
+    def recompute_row(self, row: Row) -> Row:
+        """Compute a stored trial's row again, in this process."""
 
     @abstractmethod
     def forecast(self, jobs: list[Job], weights: Sequence[float] = ()) -> None:
@@ -78,8 +94,11 @@ class SimulatedSweepEngine(SweepEngine):
                 self.engine.require_memory_for(jobs)
             yield
 
-    def make_rerunner(self) -> TrialRerunner:
-        return SweepRerunner(self.sweep, self.engine, self.observer)
+    def prepare_stored_trials(self) -> str:
+        return self.explain_outdated_rows(self.results)
+
+    def recompute_row(self, row: Row) -> Row:
+        return rerun_row(self.sweep, row)
 
     def forecast(self, jobs: list[Job], weights: Sequence[float] = ()) -> None:
         if not self.has_forecast:

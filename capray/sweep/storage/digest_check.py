@@ -12,7 +12,7 @@ from typing import NamedTuple
 from capray.sweep.storage.migration.rows import select_hashed_columns, stored_format
 from capray.sweep.storage.rows import digest, hash_in_order
 from capray.sweep.storage.trial_lines import index_row_offsets_by_key, read_stored_rows
-from capray.sweep.storage.trials_file import file_version, stored_file
+from capray.sweep.storage.trials_file import current_file, file_version, stored_file
 
 
 class Promise(NamedTuple):
@@ -26,7 +26,7 @@ def read_promise(directory: Path) -> Promise:
     """Return the digest and the number of trials that a directory's manifest has."""
     # This avoids the migration in `read_manifest`, which also reports these errors.
     with suppress(OSError, ValueError, TypeError, KeyError):
-        stored = json.loads((directory / "manifest.json").read_bytes())
+        stored = json.loads(current_file(directory / "manifest.json").read_bytes())
         if stored["digest"]:
             return Promise(stored["digest"], int(stored["trials"]))
     return Promise()

@@ -59,6 +59,7 @@ from capray.record.record import FaultWindow, Operation, Record
 from capray.scenario.faults import Fault
 from capray.scenario.partition_shapes import named_shape, resolve
 from capray.scenario.toml_format import convert_units, read_toml
+from capray.sweep.rerun import store_computed_rows
 from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.storage.manifest import Manifest, new_manifest
 from capray.sweep.storage.recorded_runs import (
@@ -69,6 +70,7 @@ from capray.sweep.storage.recorded_runs import (
     read_stored_run,
     runs_listed_in_manifest,
 )
+from capray.sweep.validity.provenance import build_provenance
 
 EPOCH_US = 1_000_000_000_000_000  # later times (from 2001) are treated as Unix timestamps
 RUN_FIELDS = ("history", "label", "nodes", "duration", "faults")
@@ -102,22 +104,16 @@ def import_runs(
         runs.append(run)
         files[name] = file
     spec = {"runs": [_run_to_dict(run) for run in runs]}
-    manifest = new_manifest("recorded", out.name, "recorded", command, spec)
+    manifest = new_manifest("recorded", out.name, "recorded", command, spec, **build_provenance(()))
     results = ResultsWriter(out)
-    by_key = {row["key"]: row for row in rows}
-    with results.writing(manifest, lambda stored: by_key[stored["key"]], fresh) as stored_rows:
-        stored = {row["key"]: row for row in stored_rows}
-        if foreign := stored.keys() - by_key.keys():
-            raise results.foreign_trials_error(list(foreign))
-        for key, row in stored.items():
-            results.require_same_row(row, by_key[key])
+
+    def store_histories() -> None:
         make_generated_folder(out, FOLDER)
         for name, file in files.items():
             replace_generated_file(out / FOLDER / name, Path(file).read_bytes())
-        for row in rows:
-            if row["key"] not in stored:
-                results.append(row)
-        return results.finish(manifest), len(rows)
+
+    with results.open_for_writing(manifest, fresh):
+        return store_computed_rows(results, rows, store_histories), len(rows)
 
 
 def _run_to_dict(run: RecordedRun) -> dict[str, Any]:
@@ -220,7 +216,7 @@ def _parse_run_table(table: dict[str, Any], source: Path) -> tuple[Path, Recorde
     path = source.parent / file
     history_file = read_file(path)
     history = history_file.operations
-    _require_64_bit_integers(path, history_file)
+    _require_storable_values(path, history_file)
     nodes = table.get(
         "nodes", max(count_nodes(history, ()), _infer_node_count_from_faults(described))
     )
@@ -257,20 +253,21 @@ def _parse_run_table(table: dict[str, Any], source: Path) -> tuple[Path, Recorde
     return path, run
 
 
-def _require_64_bit_integers(path: Path, file: HistoryFile) -> None:
-    """Raise InputError if a history has an integer of more than 64 bits, which MessagePack cannot
-    encode.
-    """
+def _require_storable_values(path: Path, file: HistoryFile) -> None:
+    """Raise InputError if a history has a value that MessagePack cannot encode for its digest."""
+    accepted = {
+        OverflowError: "whole numbers of at most 64 bits; write larger ones as text",
+        UnicodeEncodeError: "valid Unicode text; write other bytes in hexadecimal",
+    }
     for i, op in enumerate(file.operations):
         try:
             msgspec.msgpack.encode(op)
-        except OverflowError:
+        except OverflowError, UnicodeEncodeError:
             for name in op.__struct_fields__:
                 try:
                     msgspec.msgpack.encode(getattr(op, name))
-                except OverflowError:
-                    accepts = "whole numbers of at most 64 bits; write larger ones as text"
-                    problem = invalid_value(name, getattr(op, name), accepts)
+                except (OverflowError, UnicodeEncodeError) as error:
+                    problem = invalid_value(name, getattr(op, name), accepted[type(error)])
                     raise InputError(f"{path}:{file.line(i)}: {problem}") from None
 
 

@@ -1,4 +1,4 @@
-"""Delete the files of earlier results for `--fresh`, either all of them or none.
+"""Delete the files of results that new ones replace, either all of them or none.
 
 Windows cannot delete or rename a file that another program has open, such as table.csv in a
 spreadsheet. The files are therefore first moved into a temporary folder, from which they can return.
@@ -6,7 +6,7 @@ spreadsheet. The files are therefore first moved into a temporary folder, from w
 
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from capray.common.written_files import (
     LEDGER,
     LEDGER_LINE,
     PLOT_FILES,
+    SCRIPT_FILES,
     TRIAL_FILES,
     adopt_files,
     is_written_by_capray,
@@ -27,25 +28,30 @@ from capray.common.written_files import (
 from capray.sweep.storage.manifest import Manifest
 from capray.user_files.changed_files import has_digest
 
-SUPERSEDED_FILE = "superseded.jsonl"
 GENERATED_FILES = (*TRIAL_FILES, *DERIVED_FILES)
+# The user may keep files of such names too, so only the ledger tells which of them are capray's.
+MIXED_FILES = (*PLOT_FILES, *SCRIPT_FILES, "figures/*", "histories/*", f"{SOURCES}/**/*")
+# What happened in real and imported trials. Their rows are measured from these files.
+OBSERVATIONS = ("records/*", "histories/*", "logs/*", "disturbed.jsonl")
 
 
 @contextmanager
-def delete_old_files(directory: Path) -> Iterator[None]:
+def delete_old_files(directory: Path, spared: Sequence[str] = ()) -> Iterator[None]:
     """Delete the files that capray wrote to a results directory, as a context manager.
 
     A user's file that would pass for a part of the new results is renamed. All deleted files are
-    restored if one of them cannot be removed, or if the `with` block raises an exception.
+    restored if one of them cannot be removed, or if the `with` block raises an exception. The files
+    that match one of the glob patterns `spared` stay.
     """
     if (directory / "trials.jsonl").exists() and (directory / "trials.jsonl.gz").exists():
         rename_and_say(directory / "trials.jsonl.gz", "capray did not write this second copy")
-    old_files = [path for pattern in GENERATED_FILES for path in directory.glob(pattern)]
+    kept = set(find_files(directory, spared))
+    old_files = [path for path in find_files(directory, GENERATED_FILES) if path not in kept]
     for path in old_files:
         if not find_link(directory, path.relative_to(directory)):
             keep_users_file(path)
-    for pattern in (*PLOT_FILES, "figures/*", "histories/*", f"{SOURCES}/**/*"):
-        old_files += filter(is_written_by_capray, directory.glob(pattern))
+    own = filter(is_written_by_capray, find_files(directory, MIXED_FILES))
+    old_files += (path for path in own if path not in kept)
     # If a file lies behind a symbolic link to a folder, the link is deleted instead of the file.
     found = {find_link(directory, path.relative_to(directory)) or path for path in old_files}
     with temporary_folder(directory) as aside, ExitStack() as undo:
@@ -55,6 +61,11 @@ def delete_old_files(directory: Path) -> Iterator[None]:
                 undo.callback(os.replace, aside / str(number), path)
         yield
         undo.pop_all()
+
+
+def find_files(directory: Path, patterns: Sequence[str]) -> list[Path]:
+    """Return the paths in `directory` that match the glob `patterns`, in the order of the patterns."""
+    return list(dict.fromkeys(path for it in patterns for path in sorted(directory.glob(it))))
 
 
 def forget_deleted_sources(directory: Path) -> None:

@@ -2,9 +2,14 @@
 
 Every function takes the path of the plain file, which is the one that counts if both exist. Byte
 offsets refer to the plain text, so they stay valid when a resumed sweep decompresses the file.
+
+No file system replaces the trials and their manifest in one step. New results therefore take over
+from old ones when their folder is renamed to `.replacement/`, and readers use that folder for as long
+as it exists. The writer removes it once it has copied all files to their usual places.
 """
 
 import gzip
+import os
 import zlib
 from contextlib import suppress
 from functools import lru_cache
@@ -20,10 +25,18 @@ from capray.errors import describe_error, invalid_value
 BUFFER_BYTES = 32_768  # A usual line fits, so that reading it takes one system call.
 # Readers jump between rows, which gzip cannot do, so the decompressed text stays in memory.
 MOST_DECOMPRESSED_MB = 500
+REPLACEMENT = ".replacement"
+
+
+def current_file(path: Path) -> Path:
+    """Return `path`, or the same file of the new results while those are replacing the old ones."""
+    folder = path.with_name(REPLACEMENT)
+    return folder / path.name if os.path.isdir(folder) else path
 
 
 def stored_file(path: Path) -> Path:
     """Return the file that holds the trials: `path`, or `path` plus ".gz" if only that exists."""
+    path = current_file(path)
     compressed = path.with_name(f"{path.name}.gz")
     return compressed if not path.exists() and compressed.exists() else path
 
@@ -31,8 +44,8 @@ def stored_file(path: Path) -> Path:
 def open_trials(path: Path) -> BinaryIO:
     """Open the trials as plain text. Raises InputError if a compressed file is damaged or too large."""
     stored = stored_file(path)
-    if stored == path:
-        return path.open("rb", BUFFER_BYTES)
+    if stored.name == path.name:
+        return stored.open("rb", BUFFER_BYTES)
     return BytesIO(_decompress(stored, file_version(stored)))
 
 

@@ -1,6 +1,6 @@
 """Reuse the finished trials of a sweep when the user asks for more seeds or more points.
 
-`validity` decides whether the stored trials stay valid. An existing results directory is then
+`reuse.py` decides whether the stored trials stay valid. An existing results directory is then
 resumed, and a new directory starts with a copy of the trials from a matching sibling directory.
 """
 
@@ -21,13 +21,10 @@ from capray.record.stored_records import is_real
 from capray.sweep.grid import sweep_from_stored_spec
 from capray.sweep.running.trial_locations import RAN_ON_FILE
 from capray.sweep.specification.comparable_spec import without_name_hash
-from capray.sweep.storage.digest_check import describe_digest_mismatch
-from capray.sweep.storage.manifest import Manifest, source_digests
+from capray.sweep.storage.manifest import Manifest, encode_manifest, source_digests
 from capray.sweep.storage.trials_file import open_trials, stored_file
-from capray.sweep.validity.identity import Action, TrialIdentity, UnknownInputs, decide
 from capray.sweep.validity.matching import describe_changed_trials
-from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS
-from capray.user_files.changed_files import find_changed_files
+from capray.sweep.validity.reuse import explain_outdated_rows, stamp_rows
 
 Spec = Mapping[str, Any]
 
@@ -48,11 +45,9 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
     for file in directory.parent.glob("*/manifest.json"):
         with suppress(OSError, ValueError, KeyError, TypeError, AttributeError, InputError):
             stored = json.loads(read_text(file))
-            if _needs_no_verification(file.parent, stored, manifest) and _is_smaller_sweep(
-                stored["spec"], manifest["spec"]
-            ):
-                if describe_digest_mismatch(file.parent):
-                    continue
+            is_smaller = _is_smaller_sweep(stored["spec"], manifest["spec"])
+            # The rule also compares the names, which the copy is about to get.
+            if is_smaller and not explain_outdated_rows(file.parent, _named_like(stored, manifest)):
                 with open_trials(file.with_name("trials.jsonl")) as trials:
                     siblings[trials.seek(0, os.SEEK_END)] = file.parent
     if not siblings:
@@ -66,7 +61,9 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
         digests = source_digests(manifest)
         stored[SOURCES] = {name: digests[name] for name in digests if name in stored[SOURCES]}
     with temporary_folder(directory.parent) as new:
-        replace_file(new / "manifest.json", json.dumps(stored, indent=1) + "\n")
+        content = encode_manifest(stored).encode()
+        replace_file(new / "manifest.json", content)
+        stamp_rows(directory, manifest, content)
         for name in (stored_file(source / "trials.jsonl").name, RAN_ON_FILE):
             if (source / name).exists():
                 shutil.copyfile(source / name, new / name)
@@ -74,30 +71,8 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
     return source
 
 
-def _needs_no_verification(directory: Path, stored: Manifest, wanted: Manifest) -> bool:
-    """Return whether the rows in `directory` are valid for a new sweep without being rerun.
-
-    `stored` is the directory's manifest, and `wanted` is that of the new sweep. The answer is no if
-    capray's code or the user's files may have changed. The caller then does not copy the rows,
-    because that change may be why the user chose a new directory.
-    """
-    if is_real(stored) or any(stored[name] != wanted[name] for name in ("kind", "format")):
-        return False
-    old, new = (it.get(SOURCES, {}) for it in (stored, wanted))
-    changed = dict.fromkeys(
-        [*find_changed_files(directory, old, new), *new.keys() - old.keys()], ""
-    )
-
-    def identify(manifest: Manifest, files: Mapping[str, str]) -> TrialIdentity:
-        unknown = UnknownInputs("the results do not record all inputs")
-        return TrialIdentity(
-            shared_files=files,
-            inputs=unknown if manifest.get(HAS_UNKNOWN_INPUTS) else {},
-            capray=f"{manifest.get('version')} {manifest.get('capray')}",
-        )
-
-    identities = identify(stored, old), identify(wanted, {**old, **changed})
-    return decide(*identities).action is Action.REUSE
+def _named_like(stored: Manifest, wanted: Manifest) -> Manifest:
+    return {**wanted, "name": stored["name"]}
 
 
 def _is_smaller_sweep(stored: Spec, wanted: Spec) -> bool:

@@ -9,17 +9,13 @@ manifest does not describe.
 """
 
 import json
-import shlex
-from collections.abc import Collection, Mapping
-from functools import partial
-from pathlib import Path
-from typing import Any, cast
+from collections.abc import Mapping
+from typing import Any, NamedTuple, cast
 
 import msgspec
 
-from capray.common.import_guard import SOURCES
 from capray.errors import InputError
-from capray.record.stored_records import is_real
+from capray.record.stored_records import is_real, is_simulated
 from capray.scenario.first_defaults import relative_to_first_defaults
 from capray.scenario.links import inline_sample_files
 from capray.sweep.grid import (
@@ -30,93 +26,77 @@ from capray.sweep.grid import (
     points,
     sweep_from_manifest,
     sweep_from_stored_spec,
-    sweep_to_dict,
-    trial_key,
 )
 from capray.sweep.specification.comparable_spec import (
     as_plain_data,
     describe_first_difference,
+    nested_differences,
     spec_with_larger_seed_count,
     with_plain_name,
     without_display_fields,
 )
 from capray.sweep.specification.point_key import identify_duration
-from capray.sweep.storage.manifest import Manifest, read_manifest
-from capray.sweep.storage.migration.defaults import has_former_defaults, spec_as_written
-from capray.sweep.storage.migration.resuming import with_length_like
-from capray.sweep.storage.trials_file import stored_file
+from capray.sweep.storage.manifest import Manifest, has_former_defaults
 from capray.sweep.user_measures import register_user_measures
-from capray.sweep.validity.changed_defaults import ChangedDefaults
-from capray.sweep.validity.changed_metrics import may_measure_again
-from capray.sweep.validity.identity import TrialIdentity, decide
-from capray.user_files.changed_files import find_changed_files
 
 
-def describe_why_sweep_cannot_resume(directory: Path, manifest: Manifest) -> str:
-    """Say why the sweep of `manifest` cannot resume in `directory`, or return "" if it can."""
-    stored = read_manifest(directory)
-    if difference := describe_spec_change(stored, manifest, may_grow=True):
-        return difference
-    if not stored_file(directory / "trials.jsonl").exists() or may_measure_again(manifest):
-        return ""
-    recorded = stored.get(SOURCES, {})
-    changed = find_changed_files(directory, recorded, manifest.get(SOURCES, {}))
-    intact = {name: digest for name, digest in recorded.items() if name not in changed}
-    _, reason = decide(TrialIdentity(shared_files=recorded), TrialIdentity(shared_files=intact))
-    command = shlex.join(["capray", "report", str(directory)])
-    return reason and f"{reason} (`{command}` renders their report without rerunning them)"
+class TrialIdentity(NamedTuple):
+    """A trial's resolved scenario as plain data, and its seed.
 
+    `all_settings` has the policy's settings with the defaults that `scenario` omits, for messages.
+    """
 
-def find_foreign_trials(manifest: Manifest, keys: Collection[str]) -> list[str]:
-    """Return those `keys` of stored rows that name no trial of the manifest's sweep."""
-    if not keys:
-        return []
-    sweep = sweep_from_manifest(manifest)
-    seeds = {}
-    for point in points(sweep, every_spelling=True):
-        first = sweep.first_seed + point.variant.seed_offset
-        seeds[trial_key(point, 0).rpartition("|")[0]] = range(
-            first, first + most_seeds_of(sweep, point)
-        )
+    scenario: Mapping[str, Any]
+    seed: int
+    all_settings: Mapping[str, Any]
 
-    def is_own(key: str) -> bool:
-        point, _, seed = key.rpartition("|")
-        return seed.removeprefix("-").isdecimal() and int(seed) in seeds.get(point, ())
+    def describe_change(self, wanted: TrialIdentity) -> str:
+        """Say how the trial `wanted` differs from this stored trial, or return ""."""
+        if (self.scenario, self.seed) == (wanted.scenario, wanted.seed):
+            return ""
+        for difference in nested_differences(self._list_values(), wanted._list_values(), ""):
+            return difference.describe_against_stored()
+        return "the stored results have another scenario"
 
-    return [key for key in keys if not is_own(key)]
+    def _list_values(self) -> dict[str, Any]:
+        settings = {**self.all_settings, **self.scenario.get("settings", {})}
+        return {"first_seed": self.seed, **self.scenario, "settings": settings}
 
 
 def has_stored_spec(stored: Manifest, wanted: Manifest) -> bool:
-    """Return whether two manifests have the same specification, including its names and notes.
+    """Return whether two manifests have the same specification, including its names and notes."""
+    old, new = map(with_plain_name, json.loads(json.dumps([stored["spec"], wanted["spec"]])))
+    return not describe_first_difference(old, new, "")
 
-    Values that only the migration has written into the stored specification do not count.
+
+def describe_refused_change(stored: Manifest, wanted: Manifest) -> str:
+    """Say why the run `wanted` may not write to a directory with the manifest `stored`, or return "".
+
+    If capray's defaults have changed since a simulation was stored, a difference may not be the
+    user's doing. It is then no reason to refuse, and the trials run again instead.
     """
-
-    def equals(first: Mapping[str, Any], second: Mapping[str, Any]) -> bool:
-        old, new = map(with_plain_name, json.loads(json.dumps([first, second])))
-        return not describe_first_difference(old, new, "")
-
-    if equals(stored["spec"], wanted["spec"]):
-        return True
-    if stored["kind"] != "sweep" or not has_former_defaults(stored):
-        return False
-    migrated = sweep_to_dict(sweep_from_manifest(stored))
-    return equals(spec_as_written(stored), wanted["spec"]) or equals(migrated, wanted["spec"])
+    if is_simulated(stored) and has_former_defaults(stored):
+        return _describe_other_kind(stored, wanted)
+    return describe_spec_change(stored, wanted, may_grow=True)
 
 
-def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = False) -> str:
-    """Say how the specification in the manifest `wanted` differs from a stored one, or return "".
-
-    If `may_grow` is true, as for a resumed sweep, `wanted` may add points and seeds. Simulated trials
-    may then also differ because of new defaults, since the sweep replaces such trials.
-    """
+def _describe_other_kind(stored: Manifest, wanted: Manifest) -> str:
     for name in ("kind", "name"):
         if with_plain_name(stored)[name] != with_plain_name(wanted)[name]:
             return describe_first_difference(stored.get(name), wanted.get(name), name)
     if is_real(stored) != is_real(wanted):
         kind = "ran on real servers" if is_real(stored) else "are simulated"
         return f"the stored trials {kind}"
-    stored = with_length_like(stored, bool(wanted["spec"].get("until_settled")))
+    return ""
+
+
+def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = False) -> str:
+    """Say how the trials in the manifest `wanted` differ from those in a stored one, or return "".
+
+    If `may_grow` is true, as for a resumed sweep, `wanted` may add points, seeds and custom metrics.
+    """
+    if difference := _describe_other_kind(stored, wanted):
+        return difference
     # A file of latency samples equals the samples that it contains.
     specs = json.loads(json.dumps([inline_sample_files(stored["spec"]), wanted["spec"]]))
     old, new = map(with_plain_name, specs)
@@ -126,40 +106,20 @@ def describe_spec_change(stored: Manifest, wanted: Manifest, may_grow: bool = Fa
     difference = describe_first_difference(
         without_display_fields(grown), without_display_fields(new), "spec"
     )
-    if not (may_grow and stored["kind"] == "sweep" and (difference or has_former_defaults(stored))):
+    if stored["kind"] != "sweep" or not (difference or has_former_defaults(stored)):
         return difference
     try:
-        return _describe_unreplaceable_trials(
-            cast(Manifest, {**stored, "spec": old}), sweep_from_stored_spec(new)
-        )
+        before = sweep_from_manifest(cast(Manifest, {**stored, "spec": old}))
+        return describe_changed_trials(before, sweep_from_stored_spec(new), may_grow)
     except InputError as error:  # The stored sweep cannot be expanded into its points here.
         return difference or str(error)
 
 
-def _describe_unreplaceable_trials(stored: Manifest, wanted: Sweep) -> str:
-    """Say which stored trials the resumed sweep `wanted` can neither keep nor replace, or return ""."""
-    describe = partial(describe_changed_trials, sweep_from_manifest(stored), wanted, may_grow=True)
-    if not has_former_defaults(stored):
-        return describe()
-    defaults = ChangedDefaults(stored, wanted)
-    if difference := describe(defaults=defaults):
-        return difference
-    if is_real(stored) and (difference := describe()):
-        return (
-            f"{difference}, because a default has changed since version {stored['version']}. "
-            f"To resume with the old values, {defaults.describe_old_values()}"
-        )
-    return ""
-
-
-def describe_changed_trials(
-    stored: Sweep, wanted: Sweep, may_grow: bool = False, defaults: ChangedDefaults | None = None
-) -> str:
+def describe_changed_trials(stored: Sweep, wanted: Sweep, may_grow: bool = False) -> str:
     """Say how the trials of `wanted` differ from those of `stored`, or return "" if they do not.
 
     If `may_grow` is true, as for a resumed sweep, further points, seeds and metrics are no
     difference. Writing `60s` as `1min` then is one, because it would change the stored rows' keys.
-    With `defaults`, the values that differ only because of a new default do not count either.
 
     Raises InputError if a scenario of `wanted` is invalid.
     """
@@ -185,12 +145,7 @@ def describe_changed_trials(
     lost = []
     for point, identity in old:
         candidates = unmatched.get(place_of_point(point), [])
-        partner = next((it for it in candidates if not decide(identity, it[1]).reason), None)
-        if not partner and defaults and (changes := defaults.compare(point)):
-            for change in changes.by_user:
-                return f"{change.describe_against_stored()} ({name_grid_point(point)})"
-            label = point.variant.label
-            partner = next((it for it in candidates if it[0].variant.label == label), None)
+        partner = next((it for it in candidates if not identity.describe_change(it[1])), None)
         if partner is None:
             lost.append((point, identity))
             continue
@@ -202,7 +157,7 @@ def describe_changed_trials(
     if lost:
         point, identity = lost[0]
         for _, other in unmatched.get(place_of_point(point), ()):
-            return f"{decide(identity, other).reason} ({name_grid_point(point)})"
+            return f"{identity.describe_change(other)} ({name_grid_point(point)})"
         return f"this run lacks the stored trials of {name_grid_point(point)}"
     added = [point for candidates in unmatched.values() for point, _ in candidates]
     if added and not may_grow:
@@ -225,18 +180,6 @@ def identify_first_trial(sweep: Sweep, point: Point, has_spelling: bool = False)
         resolved["row"] = as_plain_data(coordinates(sweep, point, scenario, seed))
     settings = as_plain_data(scenario.settings_with_defaults)
     return TrialIdentity(resolved, seed, all_settings=settings)
-
-
-def find_changed_defaults(stored: Manifest, wanted: Sweep) -> list[str]:
-    """Return a line for each new default that makes `wanted` mean other trials than the stored ones.
-
-    The list is empty if both have the same trials, or if they also differ in something else.
-    """
-    if not has_former_defaults(stored):
-        return []
-    defaults = ChangedDefaults(stored, wanted)
-    differs = describe_changed_trials(sweep_from_manifest(stored), wanted, defaults=defaults)
-    return [] if differs else defaults.describe()
 
 
 def most_seeds_of(sweep: Sweep, point: Point) -> int:

@@ -1,7 +1,7 @@
 """Record which code produced a results directory, so that a resumed sweep reuses only valid trials.
 
 The manifest stores a digest of capray's own code, and of each custom source file and data file that
-the user shares (`capray.user_files`). `matching.py` compares two such records.
+the user shares (`capray.user_files`). `reuse.py` compares two such records.
 """
 
 import hashlib
@@ -13,15 +13,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from capray.errors import NOTED
-from capray.measures.corrections import REVISION
+from capray.measures.revisions import REVISION
 from capray.ray_actors.cluster.pickle_by_value import note_file_contents
 from capray.replica.user_modules import MAIN
 from capray.scenario.fault_kinds import load_user_fault_kind
 from capray.scenario.remote_clients import ClientGroup, library_of
 from capray.scenario.scenario import Scenario
 from capray.sweep.specification.study_registry import import_study_module
+from capray.sweep.storage.manifest import Manifest
 from capray.sweep.user_measures import load_user_measure
-from capray.sweep.validity.model_corrections import REVISION as REVISION_OF_MODELS
 from capray.user_files.module_files import list_file_names
 from capray.user_files.outdated_code import require_current_code
 from capray.user_files.private_inputs import PrivateInputs, script_option_digests
@@ -32,9 +32,10 @@ from capray.user_files.user_sources import (
     read_profile_and_client_sources,
 )
 
-# These folders only display results, so a change in them cannot change a row. Every other Python
+# These parts only display results, so a change in them cannot change a row. Every other Python
 # file of the package is part of capray's digest, which therefore covers a new folder by default.
 DISPLAY_ONLY = (
+    "version.py",
     "commands/",
     "explaining/",
     "plotting/",
@@ -45,9 +46,7 @@ DISPLAY_ONLY = (
 # Only an installation has the scripts inside the package. They reach a row through its specification.
 SCRIPTS = "experiments"
 PAGE_SOURCES = (".css", ".html", ".js", ".md", ".toml")
-# Manifests without these fields have the revision 0.
-METRICS_REVISION: Final = "metrics_revision"
-MODELS_REVISION: Final = "models_revision"
+METRICS_REVISION: Final = "metrics_revision"  # A manifest without this field has the revision 0.
 HAS_UNKNOWN_INPUTS: Final = "has_unknown_inputs"
 PRIVATE_INPUTS: Final = "private_inputs"
 
@@ -64,8 +63,7 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
       do not record.
     - `private_inputs` describes those files and options. It is never written to disk.
     - The field named "read as" notes how capray interpreted ambiguous input.
-    - `metrics_revision` and `models_revision` are version numbers that increase when a bug in a
-      metric or in a database model is fixed.
+    - `metrics_revision` says which of the rare columns the rows can have.
 
     Raises InputError if this process has imported an earlier version of a source.
     """
@@ -93,9 +91,13 @@ def build_provenance(policies: Iterable[str], spec: Any = None) -> dict[str, Any
     return {
         "capray": capray_source_digest(),
         METRICS_REVISION: REVISION,
-        MODELS_REVISION: REVISION_OF_MODELS,
         **present,
     }
+
+
+def private_inputs_of(manifest: Manifest) -> PrivateInputs:
+    """Return the unshared inputs of the run for which `manifest` was built."""
+    return manifest.get(PRIVATE_INPUTS, PrivateInputs())
 
 
 def _describe_user_files(

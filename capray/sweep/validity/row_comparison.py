@@ -1,6 +1,6 @@
 """Compare a trial's result row with the row from a rerun of the same trial.
 
-Resumed sweeps, the option `--check` and the driver's check of a Ray cluster all use this.
+The spot check of a resumed sweep, the option `--check` and the driver's check of a Ray cluster all use this.
 
 capray's metrics are exact on every platform, but a user's need not be. For example, logarithms
 depend on the CPU. A difference in the last digits of a custom metric is therefore accepted with a
@@ -13,10 +13,8 @@ from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import warn_input
-from capray.measures.corrections import is_known_at_revision
+from capray.measures.revisions import is_known_at_revision
 from capray.measures.stored_doubts import STORED_DOUBTS
-from capray.sweep.storage.migration.rows import as_stored_release_gave
-from capray.sweep.storage.rows import WALL_CLOCK_PREFIX
 from capray.sweep.user_measures import CUSTOM_COLUMNS, is_user_measure_column
 
 RELATIVE_TOLERANCE = 1e-9
@@ -32,7 +30,7 @@ class ColumnChange(NamedTuple):
 
 
 def compare_with_rerun(there: Mapping[str, Any], now: Mapping[str, Any]) -> list[ColumnChange]:
-    """Return the columns in which a row (`there`) differs from its rerun, apart from wall-clock times.
+    """Return the columns in which a row (`there`) differs from its rerun.
 
     The columns are in alphabetical order. The hashes `record` and `scenario` come last, because
     they tell a user the least.
@@ -40,11 +38,7 @@ def compare_with_rerun(there: Mapping[str, Any], now: Mapping[str, Any]) -> list
     columns = sorted(
         {*there, *now} - {CUSTOM_COLUMNS}, key=lambda name: (name in ("record", "scenario"), name)
     )
-    pairs = (
-        ColumnChange(it, there.get(it), now.get(it))
-        for it in columns
-        if not it.startswith(WALL_CLOCK_PREFIX)
-    )
+    pairs = (ColumnChange(it, there.get(it), now.get(it)) for it in columns)
     # NaN is unequal to itself, but has the same text.
     return [it for it in pairs if it.there != it.now and repr(it.there) != repr(it.now)]
 
@@ -60,7 +54,7 @@ def compare_by_stored_columns(
     """
     known = {
         name: value
-        for name, value in as_stored_release_gave(there, now).items()
+        for name, value in now.items()
         if name in there
         or is_known_at_revision(name, revision)
         or (has_user_metrics and is_user_measure_column(name))
@@ -70,40 +64,16 @@ def compare_by_stored_columns(
     return compare_with_rerun(there, known)
 
 
-def describe_first_row_difference(
-    there: Mapping[str, Any], now: Row, has_user_metrics: bool = False
-) -> str:
-    """Describe the first difference between a stored row (`there`) and its rerun (`now`).
+def describe_first_row_difference(there: Mapping[str, Any], now: Row) -> str:
+    """Describe the first difference between a stored row (`there`) and its rerun, or return "".
 
-    If the rerun failed, the text gives its error. The result is "" if the rows agree, so that the
-    sweep can resume.
+    The same version of capray must have computed both. If the rerun failed, the text gives its error.
     """
-    if has_failed(now):
+    if str(now["record"]).startswith(FAILURE):
         return f"trial {there['key']} ends with {now['record']}"
-    for column, was, value in find_changes_on_resuming(there, now, has_user_metrics):
+    for column, was, value in without_last_digits(compare_with_rerun(there, now)):
         return f"{column} of trial {there['key']} was {was!r} and is now {value!r}"
     return ""
-
-
-def has_failed(rerun: Row) -> bool:
-    """Return whether a row stands for a rerun that has raised an exception."""
-    return str(rerun.get("record")).startswith(FAILURE)
-
-
-def find_changes_on_resuming(
-    there: Mapping[str, Any], now: Row, has_user_metrics: bool
-) -> list[ColumnChange]:
-    """Return the differences between a stored row and its rerun `now` that prevent the row's reuse.
-
-    A built-in column that only one of the rows has is ignored, because releases add columns. A
-    custom metric that only one row has does count.
-    """
-    changes = [
-        it
-        for it in compare_by_stored_columns(there, now, has_user_metrics)
-        if it.column in now or (has_user_metrics and is_user_measure_column(it.column))
-    ]
-    return without_last_digits(changes) if has_user_metrics else changes
 
 
 def has_custom_metrics(spec: Mapping[str, Any]) -> bool:

@@ -6,7 +6,7 @@ A script that passes a sweep or a function gets a `Study` first, so every script
 
 import sys
 from argparse import Namespace
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache, partial, wraps
 from pathlib import Path
 from typing import Any
@@ -34,7 +34,7 @@ from capray.commands.support.sweeps.sweep_request import ScriptOptions, SweepReq
 from capray.commands.terminal.exit_status import exit_on_error
 from capray.commands.terminal.uncaught_errors import shorten_uncaught_errors
 from capray.common.theme import join_names
-from capray.errors import InputError, unknown_name, warn_input
+from capray.errors import InputError, invalid_value, unknown_name, warn_input
 from capray.ray_actors.engines.engine import ENGINES, REAL
 from capray.scenario.workload import Omitted
 from capray.sweep.grid import Sweep, apply_seed_stopping_options
@@ -114,14 +114,6 @@ def run_sweep_script(
     return Results(directory)
 
 
-class _FunctionStudy(Study):
-    """A study that stands for a script's function, whose sweep has its own name and seeds.
-
-    Programs read its results in results/NAME, so `--seeds` adds the trials there. It does not offer
-    `--engine real`.
-    """
-
-
 def _study_of(build_sweep: Callable[..., Sweep]) -> Study:
     """Convert a function that builds a sweep into a study."""
 
@@ -129,8 +121,7 @@ def _study_of(build_sweep: Callable[..., Sweep]) -> Study:
     def sweep(options: Namespace, **axes: Any) -> Sweep:
         return build_sweep(options.scale == "ci", **axes)
 
-    scales = {scale: Study._field_defaults["seeds"][scale] for scale in ("ci", "default")}
-    return _FunctionStudy("", sweep, seeds=scales)
+    return Study("", sweep, seeds=dict.fromkeys(("ci", "default")))
 
 
 def build_study_request(
@@ -156,7 +147,6 @@ def build_study_request(
         command,
         build_stock=cache(lambda: _build_study_sweep(study, name, stock, script)[0]),
         script=script,
-        ignores_seeds=isinstance(study, _FunctionStudy),
         has_own_report=not study.is_any_sweep,
         answer=study.answer if keeps_answer else None,
         table=study.table if keeps_answer else None,
@@ -170,6 +160,9 @@ def _build_parser(study: Study, name: str, description: str | None) -> ScriptPar
     for field, options in (("fixed", study.fixed), ("spellings", study.spellings.values())):
         if unknown := [option for option in options if option not in TRIAL_OPTIONS]:
             raise unknown_name(field, unknown[0], TRIAL_OPTIONS)
+    if not isinstance(study.seeds, Mapping):
+        accepts = 'a number for each scale, such as {"ci": 2, "default": 8}'
+        raise invalid_value("seeds", study.seeds, accepts)
     has_answer = study.answer or study.table
     if has_answer and not study.is_any_sweep:
         raise InputError(
@@ -177,11 +170,10 @@ def _build_parser(study: Study, name: str, description: str | None) -> ScriptPar
             "`page` or `row_of` sets those fields of its Page instead"
         )
     refused = FIXED_BY_ANSWER if has_answer else () if study.is_any_sweep else CHANGES
-    offers_real = study.is_any_sweep and not isinstance(study, _FunctionStudy)
     parser = ScriptParser(
         description,
         scales=study.seeds,
-        engines=(*ENGINES, REAL) if offers_real else ENGINES,
+        engines=(*ENGINES, REAL) if study.is_any_sweep else ENGINES,
         fixed={**refuse_changes(refused, _source_of(name)), **study.fixed},
         spellings=study.spellings,
     )
@@ -222,22 +214,26 @@ def _build_study_sweep(
         sweep = build_with_axes(
             build, build_stock, axes, options, has_answer, study.on_request, _source_of(name)
         )
-    if isinstance(study, _FunctionStudy):
-        sweep = sweep if options.seeds is None else replace(sweep, seeds=options.seeds)
-    else:
-        if (
-            options.seeds is None
-            and options.scale == "default"
-            and sweep.seeds is not Omitted.SEEDS
-        ):
-            given.seeds = seeds = sweep.seeds  # The study's sweep sets its own number of seeds.
-        if options.scale not in ("default", *sweep.name.split("-")):
-            sweep = replace(sweep, name=f"{options.scale}-{sweep.name}")
-        sweep = sweep if sweep.until else replace(sweep, seeds=seeds)
-        sweep = replace(sweep, study="" if study.is_any_sweep else name)
+    given.seeds = _choose_seeds(study, options, sweep)
+    is_scaled = study.seeds[options.scale] is not None
+    if is_scaled and options.scale not in ("default", *sweep.name.split("-")):
+        sweep = replace(sweep, name=f"{options.scale}-{sweep.name}")
+    sweep = replace(sweep, seeds=given.seeds, study=sweep.study if study.is_any_sweep else name)
     sweep.validate()
     return (
         apply_seed_stopping_options(sweep, options.until_interval, options.max_seeds),
         given,
         axes,
     )
+
+
+def _choose_seeds(study: Study, options: SweepOptions, sweep: Sweep) -> int:
+    """Return the seeds of each point: those of `--seeds`, or else the sweep's or the scale's number.
+
+    A sweep states its number for the default scale, but for every scale if it has a stopping rule.
+    """
+    if options.seeds is not None:
+        return options.seeds
+    is_stated = sweep.until or (options.scale == "default" and sweep.seeds is not Omitted.SEEDS)
+    of_scale = study.seeds[options.scale]
+    return sweep.seeds if is_stated or of_scale is None else of_scale

@@ -57,7 +57,6 @@ class SweepRequest(NamedTuple):
         command: The command that the results store.
         build_stock: A function that returns the *stock* sweep, which no option has changed.
         script: The rest of a script's command line.
-        ignores_seeds: Whether `--seeds` adds trials to the directory of the stock sweep.
         has_own_report: Whether the sweep's study reports on it, instead of the standard report.
         plots: Whether the standard report includes the standard curves as plot.html.
         answer: The function `answer` of `run_sweep_script`.
@@ -71,7 +70,6 @@ class SweepRequest(NamedTuple):
     command: str = ""
     build_stock: Callable[[], Sweep] | None = None
     script: ScriptOptions = NO_SCRIPT
-    ignores_seeds: bool = False
     has_own_report: bool = False
     plots: bool = False
     answer: Callable[[Results], str] | None = None
@@ -88,8 +86,6 @@ class SweepRequest(NamedTuple):
     def is_stock(self) -> bool:
         """Whether the command line has no option that asks for other trials."""
         given = set(self.options.given(BEYOND_STOCK))
-        if self.ignores_seeds:
-            given.discard("seeds")
         if self.options.partition and has_only_topology(self.sweep, self.options.partition):
             given.discard("partition")
         return not (given or self.script.changed)

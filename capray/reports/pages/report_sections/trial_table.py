@@ -103,7 +103,7 @@ def table_of_results(
         rows += own
         labels = (row.get("label") or row.get("policy") for row in own)
         replaced["label"] += (label_in_result(str(it), result) if result else it for it in labels)
-        introduction = describe_replays(own, manifest, bool(stand_for))
+        introduction = describe_replays(manifest, bool(stand_for))
         commands = list_replay_templates(own, manifest)
         replaced["replay"] += (
             map(with_printed_digest, commands) if introduction == REPLAYS else commands
@@ -167,7 +167,7 @@ def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str
     first = dict.fromkeys(
         (*COORDINATES, "policy", "duration_us", "replay", "replay_note", "trials", OMITTED, *FIRST)
     )
-    unlisted: tuple[str, ...] = ("key", "wall_rounds", WINDOW_COUNTS, INEXACT_CELLS)
+    unlisted: tuple[str, ...] = ("key", WINDOW_COUNTS, INEXACT_CELLS)
     # Only a study knows which of the columns that it adds beside the standard ones are bounds.
     unlisted += tuple(name for name in names if name.startswith("beside_"))
     packed: dict[str, Any] = {}

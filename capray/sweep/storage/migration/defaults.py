@@ -12,6 +12,7 @@ follow when its sweep is built, because they may need a class that reading must 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
@@ -39,11 +40,6 @@ if TYPE_CHECKING:
     from capray.sweep.grid import Grid, Sweep, Variant
 
 REVISION_FIELD: Final = "defaults_revision"
-
-
-def has_former_defaults(manifest: Mapping[str, Any]) -> bool:
-    """Return whether a default has changed since the trials of a manifest ran."""
-    return _revision_of(manifest) != DEFAULTS_REVISION
 
 
 def _revision_of(manifest: Mapping[str, Any]) -> int:
@@ -81,9 +77,13 @@ def state_defaults_of_manifest(
 
 def _with_defaults_of_policy(variant: Variant, sweep: Sweep, revision: int) -> Variant:
     """Return a configuration with the settings, client libraries and partition that it had by default."""
-    grids = (it for it in sweep.grids if not it.labels or variant.label in it.labels)
+    grids = [it for it in sweep.grids if not it.labels or variant.label in it.labels]
     given = sweep.base | next((it.base for it in grids), {}) | variant.base
     own = {"policy": variant.policy, "settings": variant.settings}
+    # Some defaults have changed only in clusters without zones, and zones can be an axis.
+    axes = (it.over.get(axis, ()) for it in grids for axis in ("zones", "scenario.zones"))
+    if zones := next(filter(None, chain.from_iterable(axes)), None):
+        own["zones"] = zones
     stated = state_former_defaults(given | own, revision)
     base = variant.base
     if list(stated.get("clients", ())) != list(given.get("clients", ())):

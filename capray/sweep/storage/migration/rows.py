@@ -2,7 +2,7 @@
 
 Format 1 stored eighteen metrics under other names (`common/stored_names.py`). It also stored a clean
 verdict or a zero where no request had succeeded that could have shown an anomaly. `upgrade_row`
-changes both. It leaves a row of today as it is, on which the conversion of a directory relies.
+changes both. It leaves a row of today as it is.
 
 Earlier releases let a custom metric have a built-in metric's current name, such as
 `timeout_fraction`. If a stored row has both, the custom one is read as `custom_timeout_fraction`.
@@ -22,7 +22,7 @@ from capray.common.text_files import read_text
 from capray.measures.measure import WINDOW_COUNTS, parse_column
 from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.measures.unknown_values import clear_unproven_values
-from capray.sweep.storage.trials_file import file_version
+from capray.sweep.storage.trials_file import current_file, file_version
 
 Names = tuple[str, ...]
 CUSTOM = "custom_"
@@ -61,7 +61,7 @@ _HASHED_DESPITE_START = ("gap_write_us", "gap_read_us", *_ONLY_BY_ORDER)
 
 def stored_format(trials_path: Path) -> object:
     """Return the format in the manifest beside trials.jsonl, or 1 if that file is missing or unreadable."""
-    manifest_path = trials_path.with_name("manifest.json")
+    manifest_path = current_file(trials_path.with_name("manifest.json"))
     with suppress(OSError, ValueError, KeyError, TypeError):
         return _read_format(manifest_path, file_version(manifest_path))
     return 1
@@ -132,20 +132,18 @@ def _hashed_names(names: Names) -> Names:
     )
 
 
-def as_stored_release_gave(stored: Mapping[str, Any], rerun: Mapping[str, Any]) -> Row:
-    """Return a trial's new row with the values that only the release of its `stored` row had.
+def without_retired_values(stored: Row) -> Row:
+    """Return a stored row without the values that only its own release gave.
 
-    These values are no results of the trial, and no correction changes them. Without this function,
-    the row could not equal its rerun.
+    These values are no results of the trial, but they would make the row differ from its rerun.
     """
-    row = dict(rerun)
-    if "stale_by" not in stored and rerun.get("stale_by") == "replacement":
-        row |= dict.fromkeys(map(current_column, _ONLY_BY_ORDER))
+    row = dict(stored)
+    for column in map(current_column, () if "stale_by" in stored else _ONLY_BY_ORDER):
+        if row.get(column, 0) is None:
+            del row[column]
     counts = stored.get(WINDOW_COUNTS)
     if isinstance(counts, dict) and "splits_us" not in counts:  # Version 0.11.0 split no interval.
-        row[WINDOW_COUNTS] = counts
-    notes = stored.get("condition_notes") or ""
-    current = [note for note in notes.split() if not note.endswith(RETIRED_NOTE)]
-    if RETIRED_NOTE in notes and current == (rerun.get("condition_notes") or "").split():
-        row["condition_notes"] = notes
+        del row[WINDOW_COUNTS]
+    if RETIRED_NOTE in (stored.get("condition_notes") or ""):
+        del row["condition_notes"]
     return row
