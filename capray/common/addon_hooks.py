@@ -18,7 +18,6 @@ class AddonHook(Enum):
     LESSON = "capray.addons.play.report_sections:render_lesson"
     STORY_SECTION = "capray.addons.play.report_sections:build_story_section"
     WHY_SECTION = "capray.addons.why.report_section:render_why_section"
-    PROMISES_LINEARIZABILITY = "capray.addons.guarantees.promised:promises_linearizability"
     PROMISE_COLUMNS = "capray.addons.guarantees.promised:promise_columns"
 
     def load(self) -> Any:

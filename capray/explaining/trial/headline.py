@@ -16,7 +16,6 @@ from capray.explaining.trial.outage import (
     describe_no_recovery,
     describe_writes_on_both_sides,
     format_outage,
-    format_range,
     unrecovered_kinds,
 )
 from capray.explaining.trial.request_tallies import OutcomeRow, tally_requests
@@ -34,6 +33,7 @@ from capray.measures.readings import (
     RPO,
     Doubt,
     Kind,
+    format_range,
     is_converged_by_workload,
     is_unsettled,
     mark_bound,

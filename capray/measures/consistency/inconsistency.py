@@ -14,9 +14,10 @@ stale_reads: The number of successful reads whose value had already been overwri
     acknowledged write. A read that finds no value is stale only if no delete can explain that
     result. A read that returns several siblings counts only in `stale_reads_ordered`. The final
     reads are left out, and `stale_reads_final` counts those. It is null without reads or if written
-    values are not unique.
+    values are not unique. It is the count behind `provably_stale_read_fraction`, and not behind
+    `stale_read_fraction`.
 provably_stale_read_fraction: The fraction of successful reads that the client history alone proves stale, which is a
-    lower bound. It is null if no read succeeded or written values are not unique.
+    lower bound. Its count is `stale_reads`. It is null if no read succeeded or written values are not unique.
 staleness_max: The age of the stalest read, measured from the completion of the first write that it
     missed to the start of the read, in microseconds. It is null if no read was stale. [Delta: Golab
     et al. 2011]
@@ -74,6 +75,7 @@ DEFINITIONS = definitions_from_docstring(
         is_anomaly=True,
         kind=Anomaly.NOT_LINEARIZABLE,
         line="linearizable",
+        title="linearizable trials",
         needs_success=("write", "read"),
         depends_on_lag=True,
     ),
@@ -85,13 +87,13 @@ DEFINITIONS = definitions_from_docstring(
         kind=Anomaly.STALE_READS,
         how="count",
         columns=("stale_reads[_{phase}][_{side}]",),
-        title="stale reads (lower bound)",
         needs_success=("write", "read"),
         raised_by_convergence=("after",),
         by_write_order="stale_reads_ordered",
         is_total=True,
         depends_on_lag=True,
         grows_while=("sides_diverge",),
+        title="number of provably stale reads",
     ),
     Definition(
         "provably_stale_read_fraction",
@@ -106,11 +108,11 @@ DEFINITIONS = definitions_from_docstring(
             "  largest side": "provably_stale_read_fraction*_largest",
         },
         columns=("provably_stale_read_fraction[_{phase}][_{side}]",),
-        title="stale reads (lower bound)",
         needs_success=("write", "read"),
         by_write_order="stale_read_fraction",
         flawless_fraction=0,
         depends_on_lag=True,
+        title="provably stale reads",
     ),
     Definition(
         "staleness_max",
@@ -208,6 +210,7 @@ DEFINITIONS = definitions_from_docstring(
         needs_success=("write",),
         grows_if="unsettled_loss",
         grows_while=("isolated_side_writes",),
+        title="provably lost writes",
     ),
 )
 

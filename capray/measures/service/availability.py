@@ -134,7 +134,10 @@ DEFINITIONS = definitions_from_docstring(
             "latency_p50[_{phase}][_{side}][_{kind}]_us",
             "latency_p99[_{phase}][_{side}][_{kind}]_us",
         ),
-        title={"latency_p50": "median latency", "latency_p99": "p99 latency"},
+        title={
+            "latency_p50": "median latency of successful requests",
+            "latency_p99": "p99 latency of successful requests",
+        },
         varies_with_length=True,
     ),
     Definition(

@@ -15,11 +15,11 @@ from capray.common.theme import (
     join_names,
     name_or_count_configurations,
 )
-from capray.explaining.trial.outage import format_range
 from capray.measures.measure import definition_of, phase_of
 from capray.measures.readings import (
     CONSUMER_LAG,
     combine,
+    format_range,
     is_converged_by_workload,
     is_of_some_keys,
     read,
@@ -27,7 +27,7 @@ from capray.measures.readings import (
 )
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.voters import describe_voters
-from capray.summaries.points.metric_titles import join_titles, title_of, uncapitalize
+from capray.summaries.points.metric_titles import join_titles, noun_of, uncapitalize
 from capray.summaries.points.partition_sides import split_of, splits_of
 from capray.summaries.points.plot_series import ZONES, names_by_label
 from capray.sweep.running.trial_conditions import (
@@ -44,8 +44,6 @@ SOME_KEYS = "some keys"
 NOUNS = {  # The metrics whose titles do not fit into a sentence.
     "lost_write_time": "The RPO",
     "linearizable": "Linearizability",
-    "lost_writes": "Lost writes",
-    "lost_writes_during": "Lost writes",
 }
 
 
@@ -230,8 +228,7 @@ def _describe_period(rows: Sequence[Row], columns: Iterable[str]) -> str:
         # A custom metric's period is unknown, and the titles of these others imply theirs.
         if definition is None or times_an_event(column) or phase not in ("", "during"):
             continue
-        plain = definition.measure + ("_us" if definition.how == "us" else "")
-        noun = NOUNS.get(definition.measure) or title_of(plain)
+        noun = NOUNS.get(definition.measure) or noun_of(column)
         (during if phase else whole)[noun] = None
     otherwise = "" if all(partitioned) else " (or the whole trial if there is none)"
     periods = (during, f"during the partition{otherwise}"), (whole, "over the whole trial")

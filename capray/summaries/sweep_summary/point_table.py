@@ -14,8 +14,10 @@ from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of
+from capray.measures.promises import NOT_PROMISED, Promise, lacks_promise
 from capray.measures.readings import (
     NO_VALUE,
+    RPO,
     WRITE_OUTAGE,
     Kind,
     Reading,
@@ -46,7 +48,6 @@ from capray.summaries.points.partition_sides import (
 from capray.summaries.points.plot_series import names_by_label, read_point
 
 Trials = Sequence[Row]  # The result rows of one point.
-RPO = "lost_write_time_us"
 LOSS_COLUMNS = ("lost_writes", RPO, "discarded_writes")
 HEADINGS = {  # The usual metrics after the availability, with the two lines of their headings.
     WRITE_OUTAGE: ("Write", "outage"),
@@ -182,9 +183,8 @@ def _split_heading(title: str) -> tuple[str, str]:
 
 def _is_always_zero(column: PointColumn) -> bool:
     """Return whether every cell is exactly 0. A bound, or a cell that omits trials, is not."""
-    if (
-        column.metric == "linearizable"
-    ):  # Its 0 is the worst result, and the cell counts the trials.
+    # The cells count the linearizable trials, whose 0 is the worst result, or say "none".
+    if column.metric in ("linearizable", WRITE_OUTAGE):
         return False
     return all(cell.reading.exact == 0 and not cell.is_bad for cell in column.cells)
 
@@ -282,6 +282,8 @@ def _overwritten_cell(trials: Trials) -> PointCell:
 
 def _linearizable_cell(trials: Trials) -> PointCell:
     mean = combine(read(row, "linearizable") for row in trials)
+    if mean.exact == 1 and any(lacks_promise(row, Promise.LINEARIZABILITY) for row in trials):
+        return PointCell(NOT_PROMISED, reading=mean)
     return PointCell(count_linearizable(mean), mean.position not in (None, 1), reading=mean)
 
 

@@ -250,7 +250,7 @@ def _describe_lack_of_writes(rows: Sequence[Row], names: Names, described: set[s
 
 
 def _describe_zero_metrics(metrics: Sequence[str]) -> str:
-    titles = ["Lost writes" if it == "lost_writes" else title_of(it) for it in metrics]
+    titles = list(map(title_of, metrics))
     return f"Every row has 0 for {uncapitalize(join_titles(titles))}." if titles else ""
 
 

@@ -45,7 +45,18 @@ from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_count, format_duration, join_names
 from capray.errors import duration_us
 from capray.explaining.trial.placements import placements_of
-from capray.measures.readings import IN_SENTENCE, NODE_OUTAGE, Kind, mark_bound
+from capray.measures.readings import (
+    IN_SENTENCE,
+    NEVER,
+    NO_OUTAGE,
+    NODE_OUTAGE,
+    RPO,
+    Kind,
+    combine,
+    format_range,
+    mark_bound,
+    read,
+)
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
 from capray.policies.display_names import policy_name
@@ -353,8 +364,11 @@ def _format_loss(lost_us: int) -> str:
 
 def _format_row_loss(row: FaultRow) -> str:
     lost_us = row.outcome.lost_us
-    is_minimum = row.has("loses_all_writes")
-    return f"over {format_duration(lost_us)}" if is_minimum else _format_loss(lost_us)
+    if row.has("loses_all_writes"):
+        return f"over {format_duration(lost_us)}"
+    rpo = combine((read(trial, RPO) for trial in row.all_trials), max)
+    is_open = rpo.kind is Kind.AT_LEAST and rpo.high < NEVER
+    return format_range(rpo) if is_open else _format_loss(lost_us)
 
 
 def _format_share(share: float) -> str:
@@ -383,7 +397,9 @@ def cells(row: FaultRow, config: ClusterConfig | None = None) -> tuple[str, str,
         kind = Kind.AT_LEAST if row.is_unsettled(OUTAGE) else row.outage.kind
         outage = mark_bound(outage, kind, IN_SENTENCE)
     no_loss = UNKNOWN if describe_loss_doubt_of_row(row, config) else "none"
-    harmless = (no_loss, f"under {format_duration(LEAST_OUTAGE_US)}", "none")
+    is_undisturbed = all(read(trial, OUTAGE).is_no_outage for trial in row.all_trials)
+    brief = NO_OUTAGE if is_undisturbed else f"under {format_duration(LEAST_OUTAGE_US)}"
+    harmless = (no_loss, brief, "none")
     loss = _format_row_loss(row) + ("+" if row.loss_grows_with_fault else "")
     harmful = (loss, outage, _format_share(stale_read_fraction))
     texts = []

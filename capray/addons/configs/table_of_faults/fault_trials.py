@@ -21,6 +21,7 @@ from capray.addons.configs.table_of_faults.worst_cases import (
     move_elected_roles,
     without_chance,
 )
+from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Raw
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at, promotions
@@ -34,6 +35,7 @@ from capray.measures.readings import (
     read,
     read_slower_node_outage,
 )
+from capray.measures.service.request_gaps import UNNOTICED_GAP_US
 from capray.policies.profiles import profile_of
 from capray.ray_actors.engines.engine import Engine
 from capray.record.operation_kinds import READS
@@ -44,7 +46,7 @@ from capray.scenario.scenario import Scenario, from_dict
 from capray.scenario.workload import override_workload
 
 # A shorter time without a write is only the distance between two requests.
-LEAST_OUTAGE_US = 2 * SECOND
+LEAST_OUTAGE_US = UNNOTICED_GAP_US
 # Another length gets a row of its own if it is worse by more than this and by a twentieth.
 LEAST_EXCESS_US = SECOND
 REQUESTS_PER_SECOND = 15  # This is the total of all clients, so that large clusters stay fast.
@@ -256,6 +258,7 @@ def measure_fault_trial(scenario: Scenario, record: Record) -> dict[str, Any]:
     - The flags of `find_lasting_harms`, and the column of `measure_planned_fractions`.
     """
     metrics, window = measure(record), record.faults[0]
+    metrics |= AddonHook.PROMISE_COLUMNS.load()(scenario)
     # A stopped node's window also covers its start, in which a lone server already serves again.
     end_us = min(window.until or record.end, window.at + (scenario.faults[0].for_us or record.end))
     late_us = end_us - (end_us - window.at) // 4

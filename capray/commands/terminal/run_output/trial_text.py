@@ -22,12 +22,12 @@ from capray.explaining.trial.headline import (
     list_verdicts,
     name_fault,
 )
-from capray.explaining.trial.outage import describe_outage, format_range
+from capray.explaining.trial.outage import describe_outage
 from capray.explaining.trial.placements import describe_placements, name_zones
 from capray.explaining.trial.request_tallies import OutcomeRow
 from capray.explaining.trial.summary import TrialSummary
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.readings import CONSUMER_LAG, NEVER, RPO, read
+from capray.measures.readings import CONSUMER_LAG, NEVER, RPO, format_range, read
 from capray.measures.side_names import (
     name_nodes,
     name_side_by_nodes,
