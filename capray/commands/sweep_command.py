@@ -8,6 +8,7 @@ import os
 import shlex
 import warnings
 from functools import partial
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -27,6 +28,7 @@ from capray.commands.support.sweeps.sweep_axes import (
 from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
 from capray.commands.support.sweeps.sweep_options import BEYOND_STOCK, SweepOptions
 from capray.commands.support.sweeps.sweep_request import SweepRequest
+from capray.commands.support.trials.trial_options import policy_named_by
 from capray.errors import ClusterSizeWarning, refused_because, warn_input
 from capray.scenario.toml_format import read_toml
 from capray.scenario.zones import parse_zones
@@ -42,10 +44,28 @@ from capray.sweep.specification.short_form import expand_sweep_file
 
 def build_command_request(options: SweepOptions) -> SweepRequest:
     """Return the request of `capray sweep`. Raises InputError for an invalid option."""
+    options = _with_policy_argument(options)
     # Only a file and the nine-database sweep still mean something without their options.
     has_stock = not options.config and (options.spec or not options.policy)
     build_stock = partial(build_sweep, options.without(BEYOND_STOCK)) if has_stock else None
     return SweepRequest(build_sweep(options), options, command_line(), build_stock, plots=True)
+
+
+def _with_policy_argument(options: SweepOptions) -> SweepOptions:
+    """Return the options with `--policy` in place of an argument that names policies and no file."""
+    if (
+        options.spec is None
+        or os.path.isfile(options.spec)
+        or os.path.isfile(options.spec / "manifest.json")
+    ):
+        return options
+    names = split_at_commas([str(options.spec)])
+    if not all(is_cap_class(name) or policy_named_by(Path(name)) for name in names):
+        return options
+    if options.policy:
+        reason = f"the argument {options.spec} names a policy too. Separate several with commas"
+        raise refused_because("policy", ",".join(options.policy), reason)
+    return options._replace(spec=None, policy=names)
 
 
 def build_sweep(options: SweepOptions) -> Sweep:

@@ -35,9 +35,7 @@ from capray.reports.pages.html import LESSON
 from capray.reports.pages.run_page import write_run
 from capray.reports.study_page import keep_report_of_retired_study, write_study_report
 from capray.scenario.scenario import Scenario
-from capray.summaries.curves.axes import arrange_trials
 from capray.summaries.points.default_point import default_size_and_duration
-from capray.summaries.points.plot_series import normalize_rows
 from capray.sweep.grid import variant_display_names
 from capray.sweep.results import Results, repair_tables
 from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
@@ -191,7 +189,7 @@ def save_figures(
             which width the figure needs.
         font: The font family of the figures' text.
         x: The horizontal axis of the figure `curves`, as in `plot_curves`.
-        by: The axis whose values become the lines of that figure, or `configuration`.
+        by: The axes whose values become the lines of that figure, with commas between them.
         metrics: The metrics of that figure, as in `plot_curves`.
 
     Returns:
@@ -211,9 +209,8 @@ def save_figures(
 
     files.require_picture_options(formats, width)
     results = Results(results_directory(directory, "directory"))
-    _require_roles(results, x, by)
     curves = _load_chosen_curves(results, metrics, x, by)
-    drawn, numbers = _figures(results, width, x, by, curves)
+    drawn, numbers = _figures(results, width, curves)
     plot = _find_script_plot(results, drawn)
     if plot:
         numbers[PLOT] = curves_as_csv(plot.curves)
@@ -223,7 +220,7 @@ def save_figures(
         return adapted | ({PLOT: plot.draw(width_pt)} if plot else {})
 
     def redraw(width_pt: float) -> dict[str, Any]:
-        return complete(_figures(results, width_pt, x, by, curves)[0], width_pt)
+        return complete(_figures(results, width_pt, curves)[0], width_pt)
 
     drawn = complete(drawn, width)
     folder = results.path / "figures"
@@ -314,35 +311,22 @@ def _require_curves(manifest: Manifest, field: str, value: str) -> None:
 
 
 def _load_chosen_curves(results: Results, metrics: Sequence[str], x: str, by: str) -> Curves | None:
-    """Return the curves of the metrics that a user chose, or None if the user chose none."""
-    if not metrics:
+    """Return the curves with the metrics and the axes that a user chose, or None for the default.
+
+    Raises InputError if the report has no curves, or if they cannot be arranged in that way.
+    """
+    names = [metrics] if isinstance(metrics, str) else metrics
+    chosen = {"x": x, "by": by, "metrics": ",".join(names)}
+    if not (field := next(filter(chosen.get, chosen), "")):
         return None
     from capray.reports.curves_file import load_curves
 
-    names = [metrics] if isinstance(metrics, str) else metrics
-    _require_curves(results.manifest(), "metrics", ",".join(names))
+    _require_curves(results.manifest(), field, chosen[field])
     return load_curves(results, names, x=x, by=by)
 
 
-def _require_roles(results: Results, x: str, by: str) -> None:
-    """Raise InputError if the report's curves figure cannot be arranged as `x` and `by` ask.
-
-    `x` names the horizontal axis, and `by` names the axis whose values become the lines. Giving
-    either is an error if the report has no curves figure.
-    """
-    if not x and not by:
-        return
-    from capray.reports.pages.sweep_page import load_report_rows
-
-    manifest = results.manifest()
-    _require_curves(manifest, "x" if x else "by", x or by)
-    rows = normalize_rows(load_report_rows(results.ordered()))
-    if rows:
-        arrange_trials(rows, default_size_and_duration(manifest, rows), x, by)
-
-
 def _figures(
-    results: Results, width: float, x: str = "", by: str = "", curves: Curves | None = None
+    results: Results, width: float, curves: Curves | None = None
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the figures of a results directory and their CSV tables, as two dictionaries by name.
 
@@ -366,7 +350,7 @@ def _figures(
         numbers = {} if study.page is PAGE_WITHOUT_CODE else {"answers": as_csv(study.answers)}
         return {**custom, **study.page.figures}, numbers
     rows = results.ordered().load(None)  # Unlike dictionaries, these rows remember their findings.
-    drawn, numbers = build_print_figures(rows, manifest, round(width * POINT), x, by, curves)
+    drawn, numbers = build_print_figures(rows, manifest, round(width * POINT), curves)
     drawn, numbers = (
         {FIGURE_FILE_NAMES.get(key, key): value for key, value in by_key.items()}
         for by_key in (drawn, numbers)
@@ -410,7 +394,7 @@ def write_report(
             Passing the function lets the report be rendered while the sweep is still writing its
             tables.
         x: The horizontal axis of the curves, as in `plot_curves`.
-        by: The axis whose values become the lines, or `configuration`.
+        by: The axes whose values become the lines, with commas between them.
         metrics: The metrics of the curves, as in `plot_curves`.
 
     Returns:
@@ -434,7 +418,6 @@ def write_report(
     if not len(rows):
         accepts = "a results directory with at least one finished trial"
         raise invalid_value("directory", str(directory), accepts)
-    _require_roles(results, x, by)
     curves = _load_chosen_curves(results, metrics, x, by)
     repair_tables(results)
     if curves and not curves.varies:

@@ -2,7 +2,7 @@
 
 Start with `grid.py`, which defines a sweep, and `run.py`, which runs it. `results.py` reads a
 results directory, `results_writer.py` writes one, `trial_records.py` gets the record of a stored
-trial, and `compare.py` compares two directories. `stats.py` computes the confidence intervals, and
+trial, `trial_requests.py` the requests of many, and `compare.py` compares two directories. `stats.py` computes the confidence intervals, and
 `user_measures.py` loads custom metrics. The folders have the steps of these modules:
 
 - `specification/` has the axes, the selection of configurations and the limits on a sweep's size.
@@ -15,3 +15,20 @@ trial, and `compare.py` compares two directories. `stats.py` computes the confid
 - `notes/` has the warnings that must accompany a sweep's means.
 - `study_framework/` has the type `Study`, which adds a question and its answers to a sweep.
 """
+
+import sys
+from types import ModuleType
+from typing import NoReturn
+
+
+class _Package(ModuleType):
+    """This package, which users mistake for a function once it has been imported."""
+
+    def __call__(self, *_: object, **__: object) -> NoReturn:
+        raise TypeError(
+            "capray.sweep is a package. Use capray.Sweep to describe a sweep, and capray.run_sweep "
+            "to run it"
+        )
+
+
+sys.modules[__name__].__class__ = _Package

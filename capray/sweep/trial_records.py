@@ -10,7 +10,7 @@ directory's `sources/` unless the user has put that folder on the import path.
 
 import shlex
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from capray.common.plain_data import Row
@@ -37,6 +37,8 @@ def select_trial(rows: LazyRows, key: str | None) -> Row:
         return rows[0]
     if isinstance(key, str) and (row := rows.find(key)):
         return row
+    if isinstance(key, Mapping):
+        raise invalid_value("trial", "a whole row", 'the row\'s key, as in record(row["key"])')
     trials = format_count(len(rows), "trial")
     if key is None:
         directory = quote(str(rows.path.parent))

@@ -25,6 +25,16 @@ INSTEAD = {
         **dict.fromkeys(("--y", "--metric", "--metrics"), "--measure {}"),
     },
 }
+# For each command, the guessed options that it does not need, and the reason.
+NEEDLESS = {
+    "sweep": dict.fromkeys(
+        ("--resume", "--continue"), "To resume a sweep, run the same command again"
+    ),
+    "export": dict.fromkeys(
+        ("--format", "--csv"),
+        "A results directory already has its metrics in table.csv and table.parquet",
+    ),
+}
 
 
 def likely_command(arguments: Sequence[str], known: Collection[str] = ()) -> str:
@@ -63,6 +73,8 @@ def suggest_options(command: str, typed: str, known: Collection[str]) -> str:
     """
     if (command, typed) == ("choose", "--seeds"):  # Cassandra has an unrelated setting `seeds`.
         return "`capray choose` picks the number of trials itself"
+    if reason := NEEDLESS.get(command, {}).get(typed):
+        return reason
     if instead := INSTEAD.get(command, {}).get(typed):
         return f"Use {instead.replace('{}', 'VALUE')}"
     name = setting_named_by(typed) if "--set" in known else ""

@@ -119,8 +119,6 @@ def build_print_figures(
     rows: Sequence[Row],
     manifest: Manifest,
     width: int = 0,
-    x: str = "",
-    by: str = "",
     curves: Curves | None = None,
 ) -> tuple[dict[str, str], dict[str, str]]:
     """Return a sweep's figures as SVG by name, and their data as CSV by the same names.
@@ -129,8 +127,7 @@ def build_print_figures(
     four versions (light and dark, each wide and narrow), and the curves figure in two (light and
     dark). The versions of a figure share one CSV table.
 
-    `x` and `by` choose the horizontal axis and the lines of the curves figure. If `curves` is
-    given, it is used as that figure instead.
+    If `curves` is given, it replaces the default curves figure.
     """
     deadline_us, names = deadline_of(manifest), variants_of(manifest)
     normalized = normalize_rows(add_display_names(sort_rows(rows, names), manifest))
@@ -159,7 +156,7 @@ def build_print_figures(
     numbers = {"headline": as_csv(default_rows, [*DOTS, *named, "lost_writes"])}
     metrics = dict.fromkeys(it.column for it in (*SUMMARY, *select_measure_columns(normalized)))
     numbers |= {name: as_csv(normalized, COLUMNS.get(name, [*metrics])) for name in drawn}
-    curves = curves or note_other_origin(build_curves(normalized, manifest, x=x, by=by), shown)
+    curves = curves or note_other_origin(build_curves(normalized, manifest), shown)
     if curves.panels:
         numbers["curves"] = curves_as_csv(curves)
         svgs["curves"] = _draw_for_width(curves, width)

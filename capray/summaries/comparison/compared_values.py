@@ -10,15 +10,11 @@ from capray.measures.readings import (
     Kind,
     Reading,
     combine,
-    describe_never_ended,
     read,
-    timed_metric_of,
-    times_an_event,
     word,
 )
 from capray.summaries.comparison.change_size import is_decided
 from capray.summaries.points.applicability import read_loss
-from capray.summaries.points.metric_titles import declared_description, title_of
 from capray.summaries.sweep_summary.point_table import count_linearizable
 from capray.sweep.comparison.point_differences import (
     SIDES,
@@ -26,30 +22,8 @@ from capray.sweep.comparison.point_differences import (
     has_unequal_lengths,
     is_significant,
 )
-from capray.sweep.comparison.trial_lengths import FAILED_REQUESTS
 from capray.sweep.comparison.verdicts import is_tolerated
 
-METRIC_NAMES: Mapping[str, str] = {  # The metrics whose titles are long or ambiguous in one table.
-    "availability_during_minority": "Availability, minority",
-    "availability_during_majority": "Availability, majority",
-    "availability_during": "Availability, all clients",
-    "availability": "Availability, whole trial",
-    "availability_worst_node": "Availability, worst node",
-    "availability_worst_node_during": "Availability, worst node during the fault",
-    FAILED_REQUESTS: "Number of failed requests",
-    "provably_stale_read_fraction_during": "Provably stale reads during the fault",
-    "stale_read_fraction_during": "Stale reads",
-    "stale_read_fraction": "Stale reads, whole trial",
-    "provably_stale_read_fraction": "Provably stale reads",
-    "stale_reads_ordered": "Number of stale reads",
-    "stale_reads": "Number of provably stale reads",
-    "stale_reads_final": "Stale final reads",
-    "lost_writes": "Lost writes",
-    "lost_writes_during": "Lost writes during the partition",
-    "lost_writes_provable": "Provably lost writes",
-    "linearizable": "Linearizable trials",
-    "recovery_first_write_us": "First write after the heal",
-}
 # The qualifiers of a verdict, each with the sentence that explains it.
 EXPLANATIONS: Mapping[str, str] = {
     "new": "No trial of the first result has this anomaly at that point.",
@@ -70,19 +44,6 @@ def format_reading(mean: Reading, extra_decimals: int = 0) -> str:
     if mean.never_ended:
         return word(mean, format_duration)
     return word(mean, lambda value: format_value(value, mean.column, extra_decimals))
-
-
-def name_metric(column: str, rows: Sequence[Row] = ()) -> str:
-    """Return the name of a metric in a comparison of the trials in `rows`.
-
-    >>> name_metric("write_outage_us"), name_metric("convergence_censored")
-    ('Write outage', 'Trials that never converged')
-    """
-    timed = timed_metric_of(column)
-    if timed != column and times_an_event(timed):
-        return f"Trials that {describe_never_ended(timed)}"
-    is_standard = column in METRIC_NAMES and not declared_description(column, rows).title
-    return METRIC_NAMES[column] if is_standard else title_of(column, rows)
 
 
 def format_value(value: float, metric: str, extra_decimals: int = 0) -> str:

@@ -2,11 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
-from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
-from capray.measures.measure import definition_of, phase_of
 from capray.measures.readings import timed_metric_of
 from capray.record.stored_records import is_real
 from capray.summaries.comparison.change_size import is_decided
@@ -28,20 +25,18 @@ from capray.summaries.curves.panels import (
     Curves,
     Metric,
     build_curves,
-    metric_for,
+    measured_metric,
     with_all_clients,
 )
 from capray.summaries.curves.several_results import PlottedResult, combine_results
 from capray.summaries.points.curve_dimensions import result_name
 from capray.summaries.points.default_point import default_size_and_duration
 from capray.summaries.points.metric_titles import join_titles
-from capray.sweep.comparison.trial_lengths import is_request_fraction
 from capray.sweep.comparison.verdicts import is_damage
 from capray.sweep.storage.manifest import NO_MANIFEST
 from capray.sweep.user_measures import is_user_measure_column
 
 AXIS_LETTERS = 22  # The room for the labels below a narrow panel.
-LINEARIZABLE = Metric("linearizable", "Linearizable trials", "% of trials", "share")
 
 
 def build_comparison_curves(
@@ -71,12 +66,12 @@ def build_comparison_curves(
     if are_comparable and len({is_real(it.manifest) for it in results}) == 1:
         results, notes = _omit_unchanged(results, points, values)
     examples = [row for result in results for row in result.rows[:1]]
-    further = [_metric_for(column, examples) for column in _list_changed_metrics(values)]
+    further = [measured_metric(column, examples) for column in _list_changed_metrics(values)]
 
     def draw(excluded: Sequence[str] = (), x: str = "") -> Curves:
         rows = combine_results(results, pairs)
         named = dict.fromkeys(map(timed_metric_of, measures))
-        metrics = with_all_clients([_metric_for(column, examples) for column in named], rows)
+        metrics = with_all_clients([measured_metric(column, examples) for column in named], rows)
         return build_curves(
             rows,
             NO_MANIFEST,
@@ -136,23 +131,6 @@ def _list_changed_metrics(values: Sequence[ComparedValue]) -> list[str]:
         metric = timed_metric_of(value.metric)
         by_subject.setdefault(anomaly_kind_of(metric) or metric, metric)
     return list(by_subject.values())
-
-
-def _metric_for(column: str, rows: Sequence[Row]) -> Metric:
-    """Return the `Metric` that the figure draws for a result column.
-
-    If availability or stale reads cover the whole trial, the title ends in ", whole trial". This
-    distinguishes them from the same metrics during the partition.
-    """
-    if column == LINEARIZABLE.column:
-        return LINEARIZABLE
-    metric = metric_for(column, rows)
-    definition = definition_of(column)
-    has_namesake = definition and any("[_{phase}]" in form for form in definition.columns)
-    is_main = is_request_fraction(column) or anomaly_kind_of(column) is Anomaly.STALE_READS
-    if has_namesake and is_main and not phase_of(column):
-        return metric._replace(title=f"{metric.title}, whole trial")
-    return metric
 
 
 def _omit_unchanged(

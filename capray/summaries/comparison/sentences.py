@@ -15,7 +15,6 @@ from capray.summaries.comparison.compared_values import (
     EXPLANATIONS,
     format_both,
     format_value,
-    name_metric,
 )
 from capray.summaries.comparison.comparison_table import ComparedPoint, ComparedValue
 from capray.summaries.comparison.main_effect import describe_main_effect
@@ -26,6 +25,7 @@ from capray.summaries.headline.summary_by_database import (
     PartitionSummary,
     summarize_partition,
 )
+from capray.summaries.points.metric_titles import title_of
 from capray.summaries.points.plot_series import BROKE, DEFAULT_DEADLINE_US, names_by_label
 from capray.sweep.compare import name_point
 from capray.sweep.comparison.point_differences import (
@@ -109,7 +109,7 @@ def describe_comparison(
     ]
     changes = [
         Change(
-            name_metric(value.metric, value.point.examples),
+            title_of(value.metric, value.point.examples),
             *format_both(value.means, value.line),
             ", ".join(value.verdict),
             _format_interval(value),
@@ -234,7 +234,7 @@ def _explain_marks(shown: Sequence[ComparedValue]) -> Iterator[str]:
             both = join_names(
                 [format_value(line[it], value.metric, 1) for it in SIDES if line[it] is not None]
             )
-            yield f"{name_metric(value.metric)}: the other trials of {name_point(line)} took {both}."
+            yield f"{title_of(value.metric, value.point.examples)}: the other trials of {name_point(line)} took {both}."
 
 
 def _describe_scope(

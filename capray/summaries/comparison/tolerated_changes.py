@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
-from capray.summaries.comparison.compared_values import name_metric
+from capray.summaries.points.metric_titles import title_of
 from capray.sweep.comparison.point_differences import Line
 from capray.sweep.comparison.verdicts import Verdict
 
@@ -43,4 +43,4 @@ def _describe_tolerated_metric(lines: Sequence[Line], rows: Sequence[Row]) -> st
     else:
         size = f"{max(changes, key=abs):+.3g}"
     extent = f"up to {size} at {len(lines)} points" if len(lines) > 1 else size
-    return f"{name_metric(measure, rows)} ({extent})"
+    return f"{title_of(measure, rows)} ({extent})"

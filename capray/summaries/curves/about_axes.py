@@ -101,7 +101,7 @@ def name_groups(abouts: Abouts, keys: Sequence[str]) -> dict[str, str]:
 def describe_entry(about: Mapping[str, Any], key: str) -> str:
     """Return an entry of `about` for a heading. Only a text is understood without its key."""
     value = about.get(key)
-    if isinstance(value, str) and value and not value[0].isdigit():
+    if isinstance(value, str) and value:
         return value
     return f"{key.replace('_', ' ')} {format_about_value(_as_axis_value(value))}"
 

@@ -48,6 +48,11 @@ class MetricPaths(Curves):
     """Curves in which the first panel of each row gives the horizontal positions for the others."""
 
     @property
+    def varies(self) -> bool:
+        """True, because even a single partition duration gives each configuration a point."""
+        return True
+
+    @property
     def pairs(self) -> list[tuple[Panel, Panel]]:
         """For each plot, the two panels that supply its x values and its y values."""
         return [(x, y) for x, *others in self.printed_panels for y in others]
@@ -139,10 +144,12 @@ def build_metric_paths(
         *_describe_bands(curves),
         SIDEWAYS if any(_has_bounds(row[0]) for row in curves.panels) else "",
     ]
+    caption = " ".join(filter(None, sentences))
     return MetricPaths(*curves)._replace(
         title=title_against([it.title for it in metrics if it.column in known], x.title),
         panels=[part for row in curves.panels for part in _split_row(row, most)],
-        caption=" ".join(filter(None, sentences)),
+        caption=caption,
+        caption_in_report=caption.replace(curves.caption, curves.caption_in_report),
     )
 
 

@@ -104,14 +104,17 @@ class Metric(NamedTuple):
         return self.is_loss or self.column == STALE_READS.column
 
 
-AVAILABILITY = Metric("availability_during", "Availability", "% of all requests", "share")
-STALE_READS = Metric("stale_read_fraction_during", "Stale reads", "% of successful reads", "share")
-LOST_WRITE_TIME = Metric("lost_write_time_us", "RPO", "seconds of lost writes", "us")
-LOST_WRITES = Metric(
-    "lost_writes_during", "Lost writes during the partition", "number of writes", "count"
+AVAILABILITY, STALE_READS, LOST_WRITE_TIME, LOST_WRITES, ALL_LOST_WRITES, CONVERGENCE = (
+    Metric(column, title_of(column), unit, unit_of(column))
+    for column, unit in (
+        ("availability_during", "% of all requests"),
+        ("stale_read_fraction_during", "% of successful reads"),
+        ("lost_write_time_us", "seconds of lost writes"),
+        ("lost_writes_during", "number of writes"),
+        ("lost_writes", "number of writes"),
+        ("convergence_us", "seconds"),
+    )
 )
-ALL_LOST_WRITES = Metric("lost_writes", "Lost writes", "number of writes", "count")
-CONVERGENCE = Metric("convergence_us", "Time to converge", "seconds", "us")
 
 
 def _unit_of_share(column: str) -> str:
@@ -135,11 +138,11 @@ def _unit_of_share(column: str) -> str:
 
 
 MINORITY, MAJORITY, WORST_NODE = (
-    Metric(column, f"Availability, {clients}", _unit_of_share(column), "share")
-    for column, clients in (
-        ("availability_during_minority", "minority side"),
-        ("availability_during_majority", "majority side"),
-        ("availability_worst_node_during", "worst node"),
+    Metric(column, title_of(column), _unit_of_share(column), "share")
+    for column in (
+        "availability_during_minority",
+        "availability_during_majority",
+        "availability_worst_node_during",
     )
 )
 
@@ -328,13 +331,18 @@ def metric_for(column: str, rows: Sequence[Row] = ()) -> Metric:
     if column == "discarded_writes":
         units[how] = LOST_WRITES.unit
     unit = declared_description(column, rows).unit or units.get(how, "")
-    return Metric(column, title_of(column, rows), unit, how)
+    return Metric(column, _title_in(column, rows), unit, how)
+
+
+def _title_in(column: str, rows: Sequence[Row]) -> str:
+    """Return a metric's title, which is the same for all trials unless their result declares one."""
+    return title_of(column, rows if declared_description(column, rows).title else ())
 
 
 def measured_metric(column: str, rows: Sequence[Row]) -> Metric:
     """Return the `Metric` for a column of `rows`. A boolean column is plotted as `% of trials`."""
-    if is_true_or_false(rows, column):
-        return Metric(column, title_of(column, rows), "% of trials", "share")
+    if column == "linearizable" or is_true_or_false(rows, column):
+        return Metric(column, _title_in(column, rows), "% of trials", "share")
     return metric_for(column, rows)
 
 
@@ -431,7 +439,13 @@ def _arrange(
     rows = [row for row in rows if not labels or line_label(row) in labels]
     if wants_rows(rows, manifest, x, by, overlay):
         in_rows = arrange_rows(rows, manifest, by)
-        lines = [it._replace(name=in_rows.names.get(it.label, it.name)) for it in lines]
+        if (
+            in_rows.names
+        ):  # A row's name no longer identifies a configuration, so neither may its colour.
+            lines = [
+                it._replace(name=in_rows.names.get(it.label, it.name), style=_series_style(0))
+                for it in lines
+            ]
         return rows, lines, Arrangement(in_rows.axes), in_rows
     featured = default_size_and_duration(manifest, rows)
     keys = list_keys(read_abouts(rows, manifest)) if x or by else []

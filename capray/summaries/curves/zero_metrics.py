@@ -31,9 +31,7 @@ def split_off_zero_metrics(curves: Curves) -> tuple[Curves, dict[Metric, str]]:
             rows = (row for it in panels for own in _list_points(curves, it) for row in own)
             has_overwrites = metric.is_loss and any(map(overwrites_conflicting_writes, rows))
             unit = ", ".join(filter(None, (metric.unit, WITHOUT_OVERWRITES * has_overwrites)))
-            # This title omits the period, and reads can still be stale after the heal.
-            period = " during the partition" if metric == STALE_READS else ""
-            texts[metric] = f"0{period} in every trial" + (f" ({unit})" if unit else "")
+            texts[metric] = "0 in every trial" + (f" ({unit})" if unit else "")
     remaining = [[panel for panel in row if panel.metric not in texts] for row in curves.panels]
     return (curves._replace(panels=remaining), texts) if all(remaining) else (curves, {})
 

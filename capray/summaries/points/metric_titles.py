@@ -23,6 +23,7 @@ PERIODS = {
     "after": " after the heal",
     "final": " in the final reads",
 }
+OF_COMPARISONS = {"failed_requests_total": "Number of failed requests"}  # No row has this column.
 SIDES = {side: f", {side} side" for side in ("minority", "majority", "largest")}
 
 
@@ -46,12 +47,16 @@ def title_of(column: str, rows: Sequence[Row] = ()) -> str:
     ('Stale reads after the heal', 'Messages per operation')
     >>> title_of("availability_during_majority_write")
     'Availability for writes during the partition, majority side'
+    >>> title_of("availability_worst_node")
+    'Availability of the worst node, whole trial'
     """
     parts = parse_column(column)
     if parts is None or declared_description(column, rows).title:
         return noun_of(column, rows)
     if parts.is_flag:
         return f"Trials that {parts.definition.never}"
+    if column in OF_COMPARISONS:
+        return OF_COMPARISONS[column]
     side = SIDES.get(parts.side) or (parts.side and f", side {parts.side}")
     return noun_of(column) + _name_period(column, parts, rows) + side
 
@@ -86,7 +91,8 @@ def noun_of(column: str, rows: Iterable[Row] = ()) -> str:
 def _name_period(column: str, parts: Column, rows: Sequence[Row]) -> str:
     """Return the words for the period that a column covers, or "" if its metric has only one."""
     if not parts.phase:
-        return ""
+        has_phases = any("[_{phase}]" in form for form in parts.definition.columns)
+        return WHOLE_TRIAL if has_phases else ""
     period = PERIODS[parts.phase]
     if number := re.search(rf"_{parts.phase}_(\d+)", column):
         return f" {parts.phase} fault {number[1]}"
@@ -103,7 +109,7 @@ def join_titles(titles: Sequence[str]) -> str:
     >>> join_titles(["Time to converge", "Stale reads"])
     'Time to converge and stale reads'
     """
-    first, *others = titles
+    first, *others = _without_repeated_period(titles)
     return join_names([first, *map(uncapitalize, others)])
 
 
@@ -113,7 +119,16 @@ def title_against(titles: Sequence[str], horizontal: str) -> str:
     >>> title_against(["Availability"], "Stale reads")
     'Availability against stale reads'
     """
+    *titles, horizontal = _without_repeated_period([*titles, horizontal])
     return f"{join_titles(titles)} against {uncapitalize(horizontal)}"
+
+
+def _without_repeated_period(titles: Sequence[str]) -> Sequence[str]:
+    """Keep the period only in the last title, if all titles end with the same one."""
+    for period in PERIODS.values():
+        if all(title.endswith(period) for title in titles):
+            return [*(title.removesuffix(period) for title in titles[:-1]), titles[-1]]
+    return titles
 
 
 def _label_of(definition: Definition, stem: str) -> str:

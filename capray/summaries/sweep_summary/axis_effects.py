@@ -409,14 +409,10 @@ def _tabulate(
 def _name_row(difference: _Difference, trials: Trials, is_beside_confirmed: bool) -> str:
     """Return the title of a table row, which is the name of the metric in which points differ.
 
-    The title omits "during the partition", because the summary says that elsewhere.
     `is_beside_confirmed` says that the configuration has a row with a confirmed difference. The
     title of an unconfirmed difference then ends in "(not significant)".
     """
-    metric = difference.metric
-    title = title_of(metric.replace("_during", ""))
-    if "_during" in metric and not trials[0]["duration_us"]:
-        title += " during the faults"
+    title = title_of(difference.metric, trials)
     return (
         f"{title} (not significant)"
         if is_beside_confirmed and not difference.is_confirmed

@@ -121,7 +121,8 @@ def test_only_a_metric_that_is_exactly_zero_in_every_trial_loses_its_panel(colum
 
 def test_stale_reads_are_called_zero_only_for_the_measured_period():
     rows = trials("mine", 3, 8, stale_read_fraction_during=0)
-    assert "0 during the partition in every trial" in " ".join(texts_of(load_curves(rows, METRICS)))
+    text = " ".join(texts_of(load_curves(rows, METRICS)))
+    assert "Stale reads during the partition 0 in every trial" in text
 
 
 @pytest.mark.parametrize(

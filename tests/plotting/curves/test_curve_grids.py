@@ -174,9 +174,12 @@ def test_a_configuration_that_lacks_a_setting_is_plotted_along_its_own_axis() ->
     [
         (
             {"x": "los"},
-            "x: 'los'.*duration, nodes, election_timeout, loss, or a .*Did you mean loss",
+            "x: 'los'.*duration, nodes, election_timeout, loss, configuration, or a .*Did you mean loss",
         ),
-        ({"x": "configuration"}, "x: 'configuration'"),
+        ({"x": "configuration", "overlay": False}, "overlay: False"),
+        ({"x": "loss", "by": ["election_timeout", "loss"]}, "another axis than x"),
+        ({"by": ["nodes", "los"]}, "by: 'los'.*Did you mean loss"),
+        ({"overlay": "yes"}, "overlay: 'yes'"),
         ({"x": "loss", "by": "loss"}, "by: 'loss'.*another axis than x"),
         ({"by": "loss", "overlay": True}, "only configuration"),
     ],

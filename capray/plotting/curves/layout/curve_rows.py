@@ -51,6 +51,7 @@ from capray.summaries.curves.panels import (
 )
 from capray.summaries.curves.zero_metrics import WITHOUT_OVERWRITES
 from capray.summaries.points.applicability import overwrites_conflicting_writes, stale_reads_apply
+from capray.summaries.points.metric_titles import noun_of
 
 NAMES_BESIDE_FROM = 640  # The least width in pixels that has room for a column of names.
 NAME_WIDTH, SCALE_WIDTH, GAP = 128, 34, 8  # pixels: the names, a vertical scale, between columns
@@ -111,6 +112,11 @@ def draw_configuration_rows(figure: CurveSheet, curves: Curves) -> None:
                 drawing.draw_rows(columns, lines)
 
 
+def _legend_name(metric: Metric) -> str:
+    """Return a metric's entry in the legend, which leaves the period to the column's heading."""
+    return noun_of(metric.column) if metric.is_anomaly else metric.title
+
+
 class RowsDrawing:
     """Draws the blocks of the figure from top to bottom."""
 
@@ -159,8 +165,10 @@ class RowsDrawing:
         entries = [(SIDE_NAMES[metric], self.pen(metric)) for metric in metrics]
         if metrics:
             anomalies = (panel.metric for panel in self.curves.panels[0][1:])
-            entries += [(metric.title, self.pen(metric)) for metric in anomalies]
-        unjoined = {it.metric.title for it in panels if all(map(it.can_jump, it.axis.trials))}
+            entries += [(_legend_name(metric), self.pen(metric)) for metric in anomalies]
+        unjoined = {
+            _legend_name(it.metric) for it in panels if all(map(it.can_jump, it.axis.trials))
+        }
         entries = [(name, _as_dots(pen) if name in unjoined else pen) for name, pen in entries]
         if not any(panel.axis.is_numeric for panel in panels):
             entries = [(name, _as_dots(pen)) for name, pen in entries]
@@ -327,7 +335,7 @@ class RowsDrawing:
             pen = pen if column.axis.is_numeric else _as_dots(pen)
             name = f"{line.name}. {panel.metric.title}"
             break_at = mark.position if mark else math.inf
-            legend_name = SIDE_NAMES.get(panel.metric, panel.metric.title)
+            legend_name = SIDE_NAMES.get(panel.metric) or _legend_name(panel.metric)
             frame.draw_line(panel, line.label, name, pen, break_at, legend_name)
         if is_alone:
             self.annotate(frame, column.panels[0], line.label)

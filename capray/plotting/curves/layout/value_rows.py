@@ -33,7 +33,7 @@ from capray.summaries.points.estimate_text import format_trial_coverage
 
 SIZE, LINE = 11.5, 13  # The font size and the line height, in pixels.
 ROW_GAP, HEADING = 6, 21  # pixels
-LEAST_BAR, GAP = 64, 18  # The least length of a scale, and the room after it, in pixels.
+LEAST_BAR, GAP = 64, 24  # The least length of a scale, and the room after it, in pixels.
 
 
 class Cell(NamedTuple):
@@ -87,7 +87,7 @@ def draw_value_rows(figure: CurveSheet, curves: Curves) -> None:
         ]
         if any(cell.text for cell in cells):
             columns.append(Column(metric, heading_of(list(own_panels.values())), cells))
-    texts = [", ".join(filter(None, (known[row.label].name, row.place))) for row in rows]
+    texts = [_name_row(known[row.label].name, row.place) for row in rows]
     names = [
         wrap_evenly(text, int(max(0.3 * figure.width, min(180, 0.42 * figure.width)) / 6.5)) or [""]
         for text in texts
@@ -106,6 +106,12 @@ def draw_value_rows(figure: CurveSheet, curves: Curves) -> None:
             area = PlotArea(left + number * width, top - figure.y, width, figure.y - top)
             _draw_column(figure, column, area, centres)
         figure.y += 22
+
+
+def _name_row(name: str, place: str) -> str:
+    """Return a configuration's name, followed by those values of its point that the name lacks."""
+    further = (it for it in place.split(", ") if it and it not in name.split(", "))
+    return ", ".join([name, *further])
 
 
 def _build_cell(panel: Panel | None, line: CurveLine, ink: str, beside: Sequence[Panel]) -> Cell:
@@ -231,7 +237,7 @@ def _choose_ticks(metric: Metric, ends: Sequence[float], width: float) -> list[T
     ticks = round_ticks(min(ends), highest, 4)
     if is_fraction:
         ticks = [Tick(it.position, f"{100 * it.position:.10g}%") for it in ticks]
-    room = max(text_width(tick.text, UNIT_SIZE) for tick in ticks) + 8
+    room = 1.3 * max(text_width(tick.text, UNIT_SIZE) for tick in ticks) + 8
     steps = len(ticks) - 1
     every = next(
         (it for it in range(1, steps) if not steps % it and width * it / steps >= room), steps

@@ -16,6 +16,7 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     is_measured,
     select_measure_columns,
 )
+from capray.summaries.curves.metric_paths import MetricPaths
 from capray.summaries.curves.panels import Curves, build_curves, measured_metric
 from capray.sweep.storage.manifest import Manifest
 
@@ -37,6 +38,7 @@ def further_metrics_section(
     """
     if not main.varies and len(main.printed_lines) < 2:
         return Section()
+    x = "" if isinstance(main, MetricPaths) else x  # The further metrics get their usual axis.
     panels = main.panels[0] if main.varies else ()
     plotted = {side.metric.column for panel in panels for side in panel.drawn}
     candidates = [it.column for it in select_measure_columns(rows)]

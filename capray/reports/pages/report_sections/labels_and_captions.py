@@ -6,11 +6,13 @@ The metrics themselves are defined in `capray.measures`.
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
+from capray.common.plain_data import Row
 from capray.measures.definition import Definition
+from capray.measures.findings import unit_of
 from capray.measures.measure import DEFINITIONS, definition_of
 from capray.measures.readings import read
 from capray.summaries.captions.voters import VOTERS
-from capray.summaries.points.metric_titles import OWN_TITLES
+from capray.summaries.points.metric_titles import OWN_TITLES, title_of, uncapitalize
 from capray.summaries.points.plot_series import (
     BROKE,
     LINE_NAME,
@@ -33,25 +35,32 @@ class MeasureColumn(NamedTuple):
     how: str
 
 
+def describe_column(column: str, rows: Sequence[Row] = ()) -> MeasureColumn:
+    """Return a result column with the title that it has for these trials."""
+    return MeasureColumn(uncapitalize(title_of(column, rows)), column, unit_of(column))
+
+
 SUMMARY = tuple(
-    MeasureColumn(*fields)
-    for fields in (
-        ("availability", "availability_during", "share"),
-        ("availability, minority side", "availability_during_minority", "share"),
-        ("availability, majority side", "availability_during_majority", "share"),
-        ("availability, worst node", "availability_worst_node_during", "share"),
-        ("timed out", "timeout_fraction_during", "share"),
-        ("stale reads", "stale_read_fraction_during", "share"),
-        ("stale reads (lower bound)", "provably_stale_read_fraction_during", "share"),
-        ("maximum staleness", "staleness_max_ordered_us", "us"),
-        ("maximum staleness (lower bound)", "staleness_max_us", "us"),
-        ("lost writes", "lost_writes", "count"),
-        ("RPO", "lost_write_time_us", "us"),
-        ("writes never visible", "never_visible_writes", "count"),
-        ("conflicts", "conflicts", "count"),
-        ("time to converge", "convergence_us", "us"),
-        ("leader changes", "leader_changes", "count"),
-        ("time without a leader", "no_leader_us", "us"),
+    map(
+        describe_column,
+        (
+            "availability_during",
+            "availability_during_minority",
+            "availability_during_majority",
+            "availability_worst_node_during",
+            "timeout_fraction_during",
+            "stale_read_fraction_during",
+            "provably_stale_read_fraction_during",
+            "staleness_max_ordered_us",
+            "staleness_max_us",
+            "lost_writes",
+            "lost_write_time_us",
+            "never_visible_writes",
+            "conflicts",
+            "convergence_us",
+            "leader_changes",
+            "no_leader_us",
+        ),
     )
 )
 # The report plots these metrics too, although its summary table lacks them.
@@ -64,7 +73,7 @@ BOUNDS = {
 }
 
 
-def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureColumn]:
+def select_measure_columns(rows: Sequence[Row]) -> list[MeasureColumn]:
     """Return the metrics of `SUMMARY` that have values in these rows, then any custom metrics.
 
     A lower bound, such as the stale reads that the history alone proves, is omitted if the exact
@@ -72,17 +81,13 @@ def select_measure_columns(rows: Sequence[Mapping[str, Any]]) -> list[MeasureCol
     """
     columns = column_names(rows)
     custom = [
-        MeasureColumn(
-            name.removesuffix("_us").replace("_", " "),
-            name,
-            "us" if name.endswith("_us") else "count",
-        )
+        name
         for name in columns
         if name
         not in (OF_RESULT, BROKE, LINE_NAME, WORKLOAD, TOTAL_WORKLOAD, ZONES, VOTERS, OWN_TITLES)
         and is_user_measure_column(name)
     ]
-    lines = [*SUMMARY, *custom]
+    lines = [describe_column(it, rows) for it in (*(it.column for it in SUMMARY), *custom)]
     known = {column for _, column, _ in lines if is_measured(rows, column)}
     return [
         metric

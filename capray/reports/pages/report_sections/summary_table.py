@@ -17,6 +17,7 @@ from capray.reports.pages.html import link_to
 from capray.reports.pages.report_sections.labels_and_captions import (
     MeasureColumn,
     definition_of,
+    describe_column,
     select_measure_columns,
 )
 from capray.summaries.captions.mean_text import format_mean_count
@@ -45,7 +46,7 @@ SEEN = (  # the main metrics, which are shown if they were measured
     "discarded_writes",
     "convergence_us",
 )
-OVERWRITTEN = MeasureColumn("overwritten", "discarded_writes", "count")
+OVERWRITTEN = describe_column("discarded_writes")
 WHOLE = """<p>The table shows the results with {said}. Each value is a mean over seeds, with its 95%
 confidence interval below it if the seeds differ. A dash means that there is no value. Requests that
 neither succeeded nor timed out were rejected.{growth}</p>{seen}{others}"""
