@@ -77,6 +77,8 @@ class Scale:
         self._bands = {name: place for name, place in places.items() if name in needed}
         self._labels = {NO_VALUE: NO_VALUE, NEVER: label_band(panels)}
         used = [0, 1, *self._bands.values()]
+        if self.metric.how == "share" and self.ticks[-1].position >= 1:
+            room_at_end = PADDING  # More room would suggest values beyond 100%.
         self.ends = self._value_at(min(used) - PADDING), self._value_at(max(used) + room_at_end)
 
     @property
@@ -225,8 +227,8 @@ class PathPlot:
         self._strokes = [
             box
             for path in self.paths
-            for start, end in pairwise(path.markers)
-            for box in _boxes_along(start.pixel, end.pixel)
+            for start, end in self._list_strokes(path)
+            for box in _boxes_along(start, end)
         ]
         from_top = sorted(self.paths, key=lambda path: path.markers[-1].pixel[1])
         self.names = [(path, *self._place_name(path, ticks[-1])) for path in from_top]
@@ -242,6 +244,14 @@ class PathPlot:
         """Convert a pixel to the units of the axes."""
         across, up = x / self.area.right, 1 - y / self.area.bottom
         return self.x.interpolate(*self.x.ends, across), self.y.interpolate(*self.y.ends, up)
+
+    def _list_strokes(self, path: ConfigurationPath) -> Iterator[tuple[Pixel, Pixel]]:
+        """Yield the ends of each straight piece of a path, and of each of its intervals."""
+        yield from pairwise(marker.pixel for marker in path.markers)
+        for marker in path.markers:
+            x, y = marker.pixel
+            yield (self.pixel_x(marker.x.low), y), (self.pixel_x(marker.x.high), y)
+            yield (x, self.pixel_y(marker.y.low)), (x, self.pixel_y(marker.y.high))
 
     def _build_path(self, line: CurveLine, horizontal: Panel, vertical: Panel) -> ConfigurationPath:
         ticks = sorted(horizontal.axis.trials[line.label])
@@ -288,7 +298,7 @@ class PathPlot:
 
         def count_crossings(spot: LabelPosition) -> float:
             steps = sum(any(map(step.shared, obstacles)) for step in leader(spot))
-            return steps / 2 + any(map(spot.box.shared, self._strokes))
+            return steps + 3 * any(map(spot.box.shared, self._strokes))
 
         def rank(spot: LabelPosition) -> tuple[float, float]:
             covered = sum(map(spot.box.shared, self._taken))

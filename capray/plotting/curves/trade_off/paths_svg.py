@@ -13,9 +13,10 @@ from capray.plotting.curves.trade_off.path_layout import (
 )
 from capray.plotting.drawing.canvas import Drawing, wrap_evenly
 from capray.plotting.drawing.label_placement import LINE
+from capray.summaries.curves.headings import heading_of
 from capray.summaries.curves.metric_paths import MetricPaths
 
-LEFT = 50  # pixels for the ticks of a vertical axis
+LEFT, TITLE_LINE = 46, 14  # pixels for the ticks of a vertical axis, and for a line of its title
 LEAST_CELL, LEAST_CELL_FOR_SHORT_NAMES = 330, 220  # The least width of a plot with its axes.
 SHORT_NAME = 12  # characters
 INK_FRACTION = 0.45
@@ -34,20 +35,25 @@ def draw_metric_paths(figure: Drawing, paths: MetricPaths) -> None:
     """Draw the plots, and move `y` below them."""
     across = count_columns(paths, figure.width)
     cell = figure.width // across
-    width = cell - LEFT - MARGIN
-    height = paths.plot_height or min(340, max(210, round(0.86 * width)))
+    height = paths.plot_height or min(340, max(210, round(0.86 * (cell - LEFT - MARGIN))))
+    titles = (heading_of([y]) + y.metric.unit for _, y in paths.pairs)
+    left = LEFT + TITLE_LINE * max(len(_wrap_upright(f"{it} ( )", height)) for it in titles)
+    width = cell - left - MARGIN
     plots = lay_out_plots(paths, width, height)
     for start in range(0, len(plots), across):
         row = plots[start : start + across]
         figure.y += 10
         _write_row(figure, [plot.heading for plot in row], cell, MARGIN, weight=700)
-        _write_row(figure, [plot.y.title for plot in row], cell, MARGIN)
         for column, plot in enumerate(row):
-            place = f"translate({column * cell + LEFT:g} {figure.y + 6:g})"
+            place = f"translate({column * cell + left:g} {figure.y + 6:g})"
             figure.parts.append(f'<g transform="{place}">{_draw_plot(plot, figure.colours)}</g>')
         figure.y += height + 22
         _write_row(figure, [plot.x.title for plot in row], cell, cell - MARGIN, anchor="end")
         figure.y += 10
+
+
+def _wrap_upright(title: str, height: float) -> list[str]:
+    return wrap_evenly(title, max(12, int(height / 6.3)))
 
 
 def _write_row(
@@ -107,12 +113,17 @@ def _draw_axes(drawing: Drawing, plot: PathPlot) -> None:
     bands += [f"M0 {y(low):g}V{y(high):g}H{width:g}V{y(low):g}z" for low, high in plot.y.bands]
     for band in bands:
         drawing.parts.append(f'<path d="{band}" fill="{drawing.colours["rule"]}" opacity=".4"/>')
-    grid = [f"M{x(tick.position):g} 0V{height:g}" for tick in plot.x.ticks]
+    top = min(y(tick.position) for tick in plot.y.labelled_ticks)  # Only names lie further up.
+    grid = [f"M{x(tick.position):g} {top:g}V{height:g}" for tick in plot.x.ticks]
     grid += [f"M0 {y(tick.position):g}H{width:g}" for tick in plot.y.ticks]
     drawing.path("".join(grid), "rule", 0.6)
-    drawing.path(f"M0 0V{height:g}H{width:g}", "faint", 0.8)
+    drawing.path(f"M0 {top:g}V{height:g}H{width:g}", "faint", 0.8)
     for position, text in plot.x.labelled_ticks:
         drawing.text(x(position), text, 11, "faint", anchor="middle", down=height + 14)
+    for number, line in enumerate(reversed(_wrap_upright(plot.y.title, height))):
+        place = f"translate({4 - LEFT - TITLE_LINE * number:g} {height / 2:g}) rotate(-90)"
+        look = f'font-size="11.5" text-anchor="middle" fill="{drawing.colours["ink"]}"'
+        drawing.parts.append(f'<text transform="{place}" {look}>{escape(line)}</text>')
     for position, text in plot.y.labelled_ticks:
         drawing.text(-4, text, 11, "faint", anchor="end", down=y(position) + 4)
 
