@@ -67,7 +67,7 @@ def _adopt(results: ResultsWriter, rerun: ResultsWriter) -> None:
         and not explain_edited_code(directory, stored, wanted)
     )
     if is_equal:
-        print_note("The stored rows are equal to the new ones, so they stay as they are.")
+        print_note("The new run has confirmed the stored rows.")
     else:
         _keep_and_say(results)
     stamp_rows(directory, wanted, (results if is_confirmed else rerun).manifest_path.read_bytes())

@@ -19,7 +19,7 @@ from support.tiny_sweep import TINY_SWEEP
 
 from capray import Results, run_sweep
 from capray.reports.pages.stored_answer import first_sentence
-from capray.summaries.curves.correction_notes import describe_pending_corrections
+from capray.summaries.curves.origin_notes import describe_other_origin
 
 
 @pytest.mark.extended
@@ -48,10 +48,10 @@ def test_the_index_opens_with_the_tradeoff_and_states_no_answer_of_a_small_run()
 
 
 @pytest.mark.extended
-def test_no_report_of_a_small_run_names_a_correction() -> None:
+def test_no_report_of_a_small_run_names_another_release() -> None:
     for path in (ROOT / "results").glob("ci-*"):
         results = Results(path)
-        assert not describe_pending_corrections([(results.rows(), results.manifest())]), path.name
+        assert not describe_other_origin([results.manifest()]), path.name
 
 
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="needs git to list the stored files")

@@ -22,8 +22,9 @@ from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.specification.comparable_spec import describe_first_difference
+from capray.sweep.storage.manifest import read_manifest
 from capray.sweep.study_framework.scripts import load_script, scripts
-from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
+from capray.sweep.validity.matching import describe_refused_change
 
 pytestmark = pytest.mark.extended
 ROOT = Path(__file__).parents[2]
@@ -202,7 +203,7 @@ def test_no_documented_command_is_refused_or_rewrites_tracked_results(
             continue
         stored = Results(directory).manifest()
         manifest = build_sweep_manifest(sweep, "real" if "real" in words else "local", "")
-        assert describe_why_sweep_cannot_resume(directory, manifest) == "", words
+        assert describe_refused_change(read_manifest(directory), manifest) == "", words
         assert manifest.get("sources", {}).keys() == stored.get("sources", {}).keys()
         spec = manifest["spec"]
         # Any difference, even in a display name, makes the script rewrite the manifest.

@@ -69,7 +69,7 @@ def test_a_frame_of_selected_metrics_marks_their_bounds(tmp_path):
         exact | unresolved | {"unsettled_outage": True},
     ]
     results = ResultsWriter(tmp_path)
-    with results.writing(new_manifest("run", "x", "local", "", {})):
+    with results.open_for_writing(new_manifest("run", "x", "local", "", {})):
         for seed, row in enumerate(rows):
             results.append({"key": str(seed), "seed": seed, **row})
     frame = results.frame("convergence_us", "lost_writes", "write_outage_us", "availability")

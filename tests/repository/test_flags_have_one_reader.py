@@ -21,7 +21,7 @@ CONSTANTS = {"LOWER_BOUND", "UNAVAILABLE", "UNCHECKED"}
 OF_CONSTANTS = ("capray.measures.consistency.lost_writes", "capray.measures.readings")
 COMPUTE_ROWS = (
     *(f"measures/{name.replace('.', '/')}.py" for names in MEASURES.values() for name in names),
-    "measures/corrections.py",
+    "measures/revisions.py",
 )
 STORE_OR_EXPORT_ROWS = ("sweep/storage/",)
 

@@ -1,4 +1,4 @@
-"""Only the migration and the lists of corrections may treat the results of a release differently."""
+"""Only the readers of results and of stories may treat the results of a release differently."""
 
 import ast
 import re
@@ -8,8 +8,7 @@ from support.layers import FILES, place
 
 MAY_KNOW_RELEASES = (
     *("sweep/storage/migration/", "scenario/former_", "common/stored_", "version.py"),
-    *("measures/corrections.py", "sweep/validity/model_corrections.py"),
-    "sweep/validity/script_corrections.py",
+    "sweep/storage/manifest.py",
 )
 # These files name the versions of other programs that look like capray's.
 HAVE_OTHER_VERSIONS = ("addons/browser/packaging/pinned_packages.py",)
@@ -18,7 +17,6 @@ REVISION = re.compile(
     r"(defaults|models|metrics)_revision|REVISION_FIELD|stored_format", re.IGNORECASE
 )
 FORMAT = re.compile(r"""(manifest|stored)\w*(\(\))?(\[|\.get\()['"]format""")
-KNOWN_FORMATS = "manifest.get('format') not in range(1, FORMAT + 1)"
 
 
 def find_knowledge(source):
@@ -52,6 +50,4 @@ def test_no_other_file_names_a_release_or_branches_on_a_revision():
     ]
     found = {place(path): find_knowledge(path.read_text(encoding="utf-8")) for path in others}
     found = {name: texts for name, texts in found.items() if texts}
-    # The reader of manifests only refuses the formats that it does not know.
-    assert set(found.pop("sweep/storage/manifest.py")) == {KNOWN_FORMATS}
     assert not found

@@ -78,9 +78,6 @@ def test_only_the_files_that_the_trials_read_are_stored_and_count_as_code(projec
         (project / name).write_text("changed")
     assert run_in_folder(project, *COMMAND)[0] == 0
     (project / "mydb/tables/3.json").write_text('"fail"')  # The cheapest trial does not read it.
-    status, said = run_in_folder(project, *COMMAND)
-    assert status == 2
-    assert "mydb/tables/3.json has changed since the stored trials" in said
     status, said = run_in_folder(project, "reproduce", "out")
     assert status == 1
     assert "mydb/tables/3.json: this code has changed" in said
@@ -88,16 +85,18 @@ def test_only_the_files_that_the_trials_read_are_stored_and_count_as_code(projec
     status, said = run_in_folder(project / "out/sources", "reproduce", "..")
     assert status == 0
     assert "changed" not in said
+    del sys.modules["mydb"], sys.modules["mydb.policy"]
+    assert "because mydb/tables/3.json has changed" in run_in_folder(project, *COMMAND)[1]
 
 
-def test_a_new_data_file_stops_a_resumed_sweep_if_it_changes_a_result(project, run_in_folder):
+def test_a_new_data_file_runs_the_trials_again(project, run_in_folder):
     assert run_in_folder(project, *COMMAND)[0] == 0
     (project / "mydb/off.txt").write_text("")
     assert run_in_folder(project, *COMMAND)[0] == 0
     (project / "mydb/off.txt").write_text("off")
     status, said = run_in_folder(project, *COMMAND)
-    assert status == 2
-    assert "give different results now" in said
+    assert status == 0
+    assert "The new results differ" in said
     track(project, "mydb/off.txt")
     assert run_in_folder(project, *COMMAND, "--fresh")[0] == 0
     assert "mydb/off.txt" in stored_files(project)

@@ -12,7 +12,7 @@ from capray.common.atomic_write import make_write_error, replace_generated_file
 from capray.common.import_guard import is_results_directory
 from capray.common.written_files import PLOT_PAGES
 from capray.errors import invalid_value, quote, warn_input
-from capray.sweep.storage.old_files import GENERATED_FILES
+from capray.sweep.storage.old_files import RESERVED_FILES
 
 # A release may append columns to a table, but these first columns identify the kind of figure.
 IDENTIFYING_COLUMNS = 6
@@ -72,6 +72,6 @@ def refuse_file_of_results(field: str, path: Path, written: Path) -> None:
     names. File names are compared without case, as the usual file systems of Windows and macOS do.
     """
     for file in (written, Path(os.path.realpath(written))):
-        if file.name.lower() in GENERATED_FILES and _is_in_results(file):
+        if file.name.lower() in RESERVED_FILES and _is_in_results(file):
             accepts = f"another name, because this one would replace {file.name} of the results"
             raise invalid_value(field, str(path), accepts)

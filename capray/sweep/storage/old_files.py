@@ -28,30 +28,27 @@ from capray.common.written_files import (
 from capray.sweep.storage.manifest import Manifest
 from capray.user_files.changed_files import has_digest
 
-GENERATED_FILES = (*TRIAL_FILES, *DERIVED_FILES)
-# The user may keep files of such names too, so only the ledger tells which of them are capray's.
-MIXED_FILES = (*PLOT_FILES, *SCRIPT_FILES, "figures/*", "histories/*", f"{SOURCES}/**/*")
-# What happened in real and imported trials. Their rows are measured from these files.
-OBSERVATIONS = ("records/*", "histories/*", "logs/*", "disturbed.jsonl")
+# Readers take any file of such a name for a part of the results.
+RESERVED_FILES = (*TRIAL_FILES, *DERIVED_FILES)
+COPIES = f"{SOURCES}/**/*"
+ALL_FILES = (*RESERVED_FILES, *PLOT_FILES, *SCRIPT_FILES, "figures/*", "histories/*", COPIES)
 
 
 @contextmanager
-def delete_old_files(directory: Path, spared: Sequence[str] = ()) -> Iterator[None]:
+def delete_old_files(directory: Path, patterns: Sequence[str] = ALL_FILES) -> Iterator[None]:
     """Delete the files that capray wrote to a results directory, as a context manager.
 
-    A user's file that would pass for a part of the new results is renamed. All deleted files are
-    restored if one of them cannot be removed, or if the `with` block raises an exception. The files
-    that match one of the glob patterns `spared` stay.
+    `patterns` selects the files, and has glob patterns from `ALL_FILES`. A user's file that would pass
+    for a part of the new results is renamed. All deleted files are restored if one of them cannot be
+    removed, or if the `with` block raises an exception.
     """
     if (directory / "trials.jsonl").exists() and (directory / "trials.jsonl.gz").exists():
         rename_and_say(directory / "trials.jsonl.gz", "capray did not write this second copy")
-    kept = set(find_files(directory, spared))
-    old_files = [path for path in find_files(directory, GENERATED_FILES) if path not in kept]
+    old_files = find_files(directory, [it for it in patterns if it in RESERVED_FILES])
     for path in old_files:
         if not find_link(directory, path.relative_to(directory)):
             keep_users_file(path)
-    own = filter(is_written_by_capray, find_files(directory, MIXED_FILES))
-    old_files += (path for path in own if path not in kept)
+    old_files += filter(is_written_by_capray, find_files(directory, patterns))
     # If a file lies behind a symbolic link to a folder, the link is deleted instead of the file.
     found = {find_link(directory, path.relative_to(directory)) or path for path in old_files}
     with temporary_folder(directory) as aside, ExitStack() as undo:

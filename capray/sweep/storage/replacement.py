@@ -3,7 +3,8 @@
 The caller must hold the directory's lock. A kill or a full disk at any step loses no row:
 
 1. The rerun writes an ordinary results directory called `.rerun/`. Readers ignore it.
-2. The old results are copied to `earlier/HASH/`, which appears whole or not at all.
+2. If the new rows differ, the old results are copied to `earlier/HASH/`, which appears whole or not
+   at all. Their reports and figures then remain only there.
 3. `.rerun/` is renamed to `.replacement/`, from which readers now take the rows and the manifest.
 4. The old files are deleted, and the new files are copied into their places. The next writer repeats
    this step if it was interrupted.
@@ -25,7 +26,10 @@ from capray.common.atomic_write import (
 )
 from capray.common.import_guard import is_results_directory
 from capray.common.written_files import (
+    DERIVED_FILES,
     LEDGER,
+    PLOT_FILES,
+    SCRIPT_FILES,
     create_ledger,
     describe_files,
     is_written_by_capray,
@@ -33,9 +37,8 @@ from capray.common.written_files import (
 from capray.record.stored_records import is_simulated
 from capray.sweep.storage.manifest import read_manifest
 from capray.sweep.storage.old_files import (
-    GENERATED_FILES,
-    MIXED_FILES,
-    OBSERVATIONS,
+    ALL_FILES,
+    COPIES,
     adopt_listed_copies,
     delete_old_files,
     find_files,
@@ -45,6 +48,13 @@ from capray.sweep.storage.trials_file import REPLACEMENT
 
 RERUN = ".rerun"
 EARLIER = "earlier"
+# A rerun writes these files anew. The records and histories of real and imported trials stay.
+RERUN_FILES = ("trials.jsonl", "trials.jsonl.gz", "ran_on.jsonl", "failures.jsonl", COPIES)
+# These files show the old rows. The logs of real servers do not depend on any row.
+OUTDATED_FILES = [
+    *(it for it in DERIVED_FILES if not it.startswith("logs/")),
+    *(*PLOT_FILES, *SCRIPT_FILES, "figures/*"),
+]
 # Readers need these files, so they are copied even if the ledger is lost.
 ESSENTIAL_FILES = (
     "manifest.json",
@@ -55,20 +65,22 @@ ESSENTIAL_FILES = (
 
 
 def keep_earlier_results(directory: Path) -> Path:
-    """Copy the results of `directory` into its folder `earlier/`, and return the copy's path."""
+    """Copy the results of `directory` to `earlier/`, move their figures there, and return the copy."""
     content = describe_files(directory, "manifest.json") + describe_files(
         directory, "trials.jsonl*"
     )
     name = hashlib.blake2b(content, digest_size=4).hexdigest()
     kept = make_generated_folder(directory, EARLIER) / name
-    if not is_results_directory(kept):
+    # `--fresh` leaves the folder of a deleted copy if the user has put files into it.
+    while os.path.lexists(kept) and not is_results_directory(kept):
+        kept = kept.with_name(f"{kept.name}+")
+    if not kept.exists():
         adopt_listed_copies(directory, read_manifest(directory))
         with temporary_folder(directory) as draft:
             _copy_results(directory, draft)
-            # The user's own files may have outlasted an equal copy that `--fresh` has deleted.
-            while os.path.lexists(kept):
-                kept = kept.with_name(f"{kept.name}+")
             os.rename(draft, kept)
+    with delete_old_files(directory, OUTDATED_FILES):
+        pass
     return kept
 
 
@@ -82,7 +94,7 @@ def replace_by_rerun(directory: Path) -> None:
 def finish_replacement(directory: Path) -> None:
     """Copy the results in `.replacement/` to their places, if `directory` has that folder."""
     if (directory / REPLACEMENT).is_dir():
-        with delete_old_files(directory, spared=OBSERVATIONS):
+        with delete_old_files(directory, RERUN_FILES):
             pass
         _copy_results(directory / REPLACEMENT, directory)
         forget_deleted_sources(directory)
@@ -122,7 +134,7 @@ def delete_earlier_results(directory: Path, spares_unrepeatable: bool) -> None:
 def _copy_results(source: Path, target: Path) -> None:
     """Copy the files that capray wrote from one results directory to another."""
     create_ledger(target)
-    own = filter(is_written_by_capray, find_files(source, (*GENERATED_FILES, *MIXED_FILES)))
+    own = filter(is_written_by_capray, find_files(source, ALL_FILES))
     for path in dict.fromkeys([*own, *find_files(source, ESSENTIAL_FILES)]):
         name = path.relative_to(source)
         # A link may have come with another person's results, and lead to a private file.

@@ -38,7 +38,7 @@ def find_foreign_trials(sweep: Sweep, rows: Iterable[Row]) -> list[str]:
         row["key"]
         for row in rows
         if not (point := by_key.get(_without_seed(row["key"])))
-        or not is_trial_of(point, row.get("seed"), row.get("scenario"))
+        or not is_trial_of(point, row["seed"], row.get("scenario"))
     ]
 
 

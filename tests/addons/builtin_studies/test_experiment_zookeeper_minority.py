@@ -7,8 +7,6 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from support.recordings import REAL_SERVERS
-
 from capray.addons.builtin_studies.zookeeper.metrics import (
     LIMIT,
     REAL_METRICS,
@@ -16,6 +14,8 @@ from capray.addons.builtin_studies.zookeeper.metrics import (
     minority_serving_time_s,
     row_of,
 )
+from support.recordings import REAL_SERVERS
+
 from capray.addons.validation.real_server_runs.data import MEASUREMENTS
 from capray.commands.experiment import parse_request
 from capray.errors import InputError

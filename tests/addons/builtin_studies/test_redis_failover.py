@@ -6,8 +6,8 @@ from pathlib import Path
 
 import msgspec
 import pytest
-
 from capray.addons.builtin_studies.redis.answers import compare_real_loss
+
 from capray.addons.validation.real_comparison import ENOUGH_TRIALS
 from capray.addons.validation.real_server_runs.data import LONGER_PARTITIONS
 from capray.commands.experiment import parse_request, run_study

@@ -1,11 +1,9 @@
 """For a corrected or a further metric, real trials are measured again and not run again."""
 
-import json
-
 import pytest
 from support.mock_sandbox import replace_sandbox
 
-from capray import Grid, Sweep, Variant, run_sweep
+from capray import Grid, Results, Sweep, Variant, run_sweep
 from capray.sweep.running import trial_rows
 from capray.sweep.validity import provenance
 
@@ -19,13 +17,16 @@ def test_a_corrected_value_comes_from_the_stored_record(tmp_path, monkeypatch):
     servers = replace_sandbox(tmp_path, monkeypatch)
     build_row = trial_rows.build_default_row
     with monkeypatch.context() as patch:
-        patch.setattr(provenance, "REVISION", 7)
+        patch.setattr(provenance, "capray_source_digest", lambda: "earlier")
         wrong = {"lost_writes_provable": 5}
         patch.setattr(trial_rows, "build_default_row", lambda *it: build_row(*it) | wrong)
         old = run_sweep(SWEEP, "out", engine="real").manifest()
     results = run_sweep(SWEEP, "out", engine="real")
     assert [row["lost_writes_provable"] for row in results.rows()] == [0]
-    assert json.loads((results.path / "superseded.jsonl").read_text())["lost_writes_provable"] == 5
+    [kept] = map(Results, results.path.glob("earlier/*"))
+    [row] = kept.rows()
+    assert row["lost_writes_provable"] == 5
+    assert kept.record(row["key"]).digest() == results.record(row["key"]).digest()
     assert results.manifest()["ran_on"] == old["ran_on"]
     assert servers.trials == 1
 

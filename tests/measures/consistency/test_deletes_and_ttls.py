@@ -1,13 +1,11 @@
 """Deletes and writes with a TTL are checked as thoroughly as plain writes."""
 
 import pytest
-from support.contention import contended
 from support.expiring_cassandra import EXPECTED_READS, purge_scenario, successful_reads
 
 from capray.addons.play.animation.anomalies import find_trial_anomalies
 from capray.addons.play.animation.verdict import verdict_of
 from capray.commands.terminal.run_output.story_outcome_text import summarize_verdict
-from capray.measures import corrections
 from capray.measures.checkers.check import check
 from capray.measures.findings import findings_of
 from capray.measures.inputs.trial_data import trial_data_of
@@ -16,7 +14,6 @@ from capray.policies.cassandra.missed_writes import describe_needed_repair
 from capray.scenario.scenario import from_dict
 from capray.scenario.stories.story import story_from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.validity.model_corrections import CORRECTIONS
 
 SETTINGS = {
     "cassandra": {"gc_grace": "20s", "hinted_handoff": False, "read_consistency": "ALL"},
@@ -140,24 +137,3 @@ def test_a_story_checks_the_keys_that_do_not_expire_and_names_the_others():
     assert "but y was not checked" in verdict(healthy)
     lossy = simulate(scenario_of("redis", f"{expiring}; {ISOLATED_DELETE}; 15s heal"), 0)
     assert "1 acknowledged write was lost" in verdict(lossy)
-
-
-@pytest.mark.parametrize(
-    ("scenario", "of_metrics", "of_models"),
-    [
-        (loaded("cassandra"), False, False),
-        (loaded("cassandra", [CUT]), True, False),
-        (loaded("cassandra", [CUT], keys=1), False, False),
-        (loaded("cassandra", ttl="1s"), True, False),
-        (contended(purge_scenario(is_real=False)), True, True),
-        (loaded("abd", [CUT]), False, False),
-        (loaded("redis", [CUT]), False, False),
-        (loaded("redis", ttl="1s"), True, True),
-        (loaded("etcd", delete_share=0.1), True, False),
-    ],
-)
-def test_the_corrections_apply_to_no_other_trials(scenario, of_metrics, of_models):
-    metrics = [it for it in corrections.CORRECTIONS if it.revision == 7]
-    models = [it for it in CORRECTIONS if it.revision == 8 and scenario.policy in it.policies]
-    assert any(it.applies(scenario) for it in metrics) == of_metrics
-    assert any(it.applies(scenario) for it in models) == of_models

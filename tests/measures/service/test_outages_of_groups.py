@@ -9,11 +9,9 @@ from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
 from capray.explaining.trial.outage import describe_outage
 from capray.measures.conditions import suggest_rate
-from capray.measures.corrections import CORRECTIONS
 from capray.measures.readings import read
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.record.record import ClientPlacement, FaultWindow, Operation, Record
-from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 
 S = 1_000_000
 WEB, BATCH = 0, 1
@@ -100,22 +98,6 @@ def test_a_group_of_three_has_the_outage_of_its_worst_member():
 def test_separated_clients_count_if_nobody_else_sends_requests():
     record = replace(record_of(FAILING), visitors=[ClientPlacement("a", 2)] * 2)
     assert bounds(record) == (59, 60)
-
-
-@pytest.mark.parametrize(
-    ("clients", "applies"),
-    [
-        ([{}], False),
-        ([{"count": 2}], True),
-        ([{"beside": 0}], True),
-        ([{"name": "a", "beside": 0}, {"name": "b", "rate": 3}], False),
-        ([{"name": "a", "beside": 0}, {"name": "b", "rate": 3, "read_share": 1.0}], True),
-    ],
-)
-def test_the_corrections_of_outages_concern_only_members_and_separated_clients(clients, applies):
-    scenario = contended({"policy": "abd", "clients": clients, "faults": [{"at": "1s"}]})
-    latest = [it for it in CORRECTIONS if it.revision == 9 and "write_outage" in it.metrics]
-    assert any(it.applies(scenario) for it in latest) is applies
 
 
 @pytest.mark.extended
@@ -207,8 +189,6 @@ def test_cassandras_driver_fails_over_to_the_remote_hosts_that_it_discovered(rem
     raw["clients"] = [{"knows": [0, 2], "settings": {"used_hosts_per_remote_dc": remote_hosts}}]
     raw["faults"] = [{"kind": "crash-process", "nodes": [0, 2], "at": "2s"}]
     assert round(measure(simulate(contended(raw)))["availability_during_write"], 1) == remote_hosts
-    [correction] = [it for it in MODEL_CORRECTIONS if "remote hosts" in it.rule]
-    assert correction.applies(contended(raw)) is bool(remote_hosts)
 
 
 def test_a_trial_without_named_clients_has_no_lower_bound():
@@ -219,18 +199,6 @@ def test_a_trial_without_named_clients_has_no_lower_bound():
         "faults": [{"shape": "0|1,2", "at": "1s"}],
     }
     assert "outage_lower_bound_write" not in measure(simulate(contended(raw)))
-
-
-@pytest.mark.parametrize(
-    ("kind", "merges"),
-    [("g-counter", True), ("pn-counter", True), ("or-set", True), ("mv-register", False)],
-)
-def test_the_correction_of_sessions_asks_whether_the_policy_merges_writes(kind, merges):
-    scenario = contended(
-        {"policy": "crdt", "nodes": 3, "settings": {"type": kind}, "clients": [{}]}
-    )
-    [correction] = [it for it in CORRECTIONS if "client_monotonic_reads" in it.metrics]
-    assert correction.applies(scenario) is merges
 
 
 @pytest.mark.extended

@@ -6,7 +6,6 @@ from itertools import groupby, pairwise
 import pytest
 from support.contention import contended
 
-from capray.measures.corrections import CORRECTIONS
 from capray.measures.measure import measure
 from capray.policies import POLICIES, load
 from capray.policies.clients import default_library
@@ -122,10 +121,3 @@ def test_the_final_replicas_do_not_bound_the_availability_of_an_earlier_partitio
     scenario = resolve_scenario({**RING, "nodes": 4, "settings": levels, "faults": faults})
     row = build_default_row(scenario, simulate(scenario, 0))
     assert row["allowed_availability_write"] is None
-
-
-@pytest.mark.parametrize("name", SCHEDULES)
-def test_the_correction_applies_only_if_replicas_can_move(name):
-    scenario = resolve_scenario({**RING, **SCHEDULES[name]})
-    revisions = {correction.revision for correction in CORRECTIONS if correction.applies(scenario)}
-    assert (6 in revisions) == (name != "returned")

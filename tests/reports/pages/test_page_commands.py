@@ -173,7 +173,7 @@ def test_a_trial_that_cannot_be_rebuilt_has_no_command():
 
 
 def test_an_outdated_trial_is_not_promised_its_digest(monkeypatch):
-    pending = "capray.reports.pages.page_commands.describe_pending_corrections"
+    pending = "capray.reports.pages.page_commands.describe_other_origin"
     monkeypatch.setattr(pending, lambda _: "Values may be outdated.")
     section = trials_table([{"label": "mine", "seed": 0, "replay": "capray run"}], {}, 1)
     assert embedded(section)["replay_note"]["words"] == [SIMULATES_OUTDATED]

@@ -46,7 +46,7 @@ def summarize_everywhere(rows: Rows, directory: Path) -> dict[str, str]:
     """Return the text of each summary of the stored sweep, if the sweep had these rows."""
     manifest = STORED.manifest()
     results = ResultsWriter(directory)
-    with results.writing(manifest):
+    with results.open_for_writing(manifest):
         for row in rows:
             results.append(row)
     summary, _ = summarize_default_and_sizes(rows, manifest)

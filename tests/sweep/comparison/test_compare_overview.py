@@ -98,29 +98,6 @@ def test_changed_code_of_one_version_is_named(baseline, edited):
     assert "different builds" in compare_results(baseline, edited(capray="0"))._repr_html_()
 
 
-@pytest.mark.parametrize(
-    ("metric", "revisions", "is_corrected"),
-    [
-        (RECOVERY, (4, 5), True),
-        (RECOVERY, (5, 4), True),
-        (RECOVERY, (5, 5), False),
-        (RECOVERY, (3, 4), False),
-        ("latency_p99_us", (4, 5), False),
-    ],
-)
-def test_a_corrected_metric_still_fails_and_names_the_correction(
-    edited, monkeypatch, capsys, metric, revisions, is_corrected
-):
-    both = [
-        edited({metric: value_us}, trials=6, metrics_revision=revision)
-        for value_us, revision in zip((1000, 400_000), revisions)
-    ]
-    code, out, error = run_cli(monkeypatch, capsys, "compare", *both, "--worse")
-    assert code == 1
-    assert ("correction in capray may explain" in " ".join(out.split())) is is_corrected
-    assert ("correction in capray may explain" in error) is is_corrected
-
-
 POLICY = """
 from typing import Literal
 

@@ -24,7 +24,7 @@ def is_worker():
 
 def count(record):
     os.environ["RUNS_ON_DRIVER"] += "" if is_worker() else f"{record.policy} "
-    return {"undefined": float("nan"), "wall_host": is_worker()}
+    return {"undefined": float("nan")}
 
 def host(record):
     return {"host": int(is_worker())}

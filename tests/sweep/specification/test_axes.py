@@ -22,7 +22,6 @@ from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_toml
 from capray.sweep.specification.axes import parse_grid_axis_options
-from capray.sweep.validity.model_corrections import has_corrected_link_axis
 
 ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")
 SWEEP = Sweep(
@@ -222,15 +221,14 @@ def test_a_duration_in_the_base_is_ignored_with_a_note():
 
 
 @pytest.mark.parametrize(
-    ("base", "axes", "preset", "is_corrected"),
+    ("base", "axes", "preset"),
     [
-        ({}, ["loss=0.1"], "lan", True),
-        ({}, ["link.loss=0.1", "link=wan"], "wan", True),
-        ({"link": "wan"}, ["loss=0.1"], "wan", False),
+        ({}, ["loss=0.1"], "lan"),
+        ({}, ["link.loss=0.1", "link=wan"], "wan"),
+        ({"link": "wan"}, ["loss=0.1"], "wan"),
     ],
 )
-def test_an_axis_of_the_link_keeps_its_other_values(base, axes, preset, is_corrected):
+def test_an_axis_of_the_link_keeps_its_other_values(base, axes, preset):
     sweep = msgspec.structs.replace(over(*axes), base=base)
     scenario = build_trial_scenario(sweep, points(sweep)[0], 0)
     assert scenario.link == msgspec.structs.replace(link_preset(preset), loss=0.1)
-    assert has_corrected_link_axis(msgspec.to_builtins(sweep)) is is_corrected

@@ -1,9 +1,8 @@
-"""Results of format 1 open with their values, pass their checks, and are converted without loss."""
+"""Results of format 1 open with their values, pass their checks, and are kept whole by a rerun."""
 
 import gzip
 import hashlib
 import json
-import os
 import shutil
 from pathlib import Path
 
@@ -54,18 +53,16 @@ def test_a_verdict_without_a_successful_read_is_unknown(cli):
     [
         ("reproduce", "old", "--engine", "local"),
         (*SWEEP, "--check"),
-        pytest.param(SWEEP, marks=pytest.mark.extended),
+        pytest.param((*SWEEP, "--no-run"), marks=pytest.mark.extended),
         pytest.param(("report", "old"), marks=pytest.mark.extended),
         pytest.param(
             ("compare", "old", "old", "--measure", "availability"), marks=pytest.mark.extended
         ),
     ],
 )
-def test_a_command_that_runs_no_new_trial_succeeds_and_converts_nothing(cli, command):
+def test_a_command_that_runs_no_new_trial_succeeds_and_changes_no_trial(cli, command):
     before = read_trial_files()
-    status, _, err = cli(*command)
-    assert status == 0
-    assert "Converting" not in err
+    assert cli(*command)[0] == 0
     assert read_trial_files() == before
 
 
@@ -95,51 +92,13 @@ def grow():
     return capray.run_sweep(replace(sweep, grids=grids), "old", "local")
 
 
-def test_a_sweep_that_adds_a_trial_converts_the_directory_and_says_so(cli, capsys):
-    before, digest = capray.Results("old").rows(), capray.Results("old").digest()
-    Path("old/superseded.jsonl").write_text('{"gap_write_us": 1, "key": "a"}\nno row\n')
-    results = grow()
-    assert (
-        f"cannot read. The new digest covers all columns. Its digest so far was {digest}"
-        in capsys.readouterr().err
-    )
-    assert results.manifest()["format"] == 2
-    assert [json.loads(line) for line in results.trials_path.read_text().splitlines()][2:] == before
-    assert (
-        Path("old/superseded.jsonl").read_text() == '{"key": "a", "write_outage_us": 1}\nno row\n'
-    )
-    assert cli("reproduce", "old", "--engine", "local")[0] == 0
-
-
-@pytest.mark.parametrize("is_compressed", [True, False])
-def test_a_kill_at_any_step_of_the_conversion_loses_no_trial(cli, monkeypatch, is_compressed):
-    """A copy of the directory after each replaced or deleted file stands for a kill at that time."""
-    if not is_compressed:
-        Path("old/trials.jsonl").write_bytes(gzip.decompress(read_trial_files()["trials.jsonl.gz"]))
-        Path("old/trials.jsonl.gz").unlink()
-    before = capray.Results("old").rows()
-    states = []
-
-    def copy_after(change):
-        def change_and_copy(*paths, **options):
-            change(*paths, **options)
-            if Path(paths[-1]).name.startswith(("trials.", "manifest.")):
-                states.append(shutil.copytree("old", f"killed-{len(states)}"))
-
-        return change_and_copy
-
-    with monkeypatch.context() as patch:
-        patch.setattr(os, "replace", copy_after(os.replace))
-        patch.setattr(os, "unlink", copy_after(os.unlink))
-        digest = grow().digest()
-    formats = [capray.Results(state).manifest()["format"] for state in states]
-    assert formats.count(1) == (4 if is_compressed else 2)
-    for state in states[: formats.index(2) + 1]:
-        assert capray.Results(state).rows() == before
-        assert not describe_digest_mismatch(Path(state))
-        shutil.rmtree("old")
-        shutil.copytree(state, "old")
-        assert grow().digest() == digest
+def test_a_sweep_keeps_results_of_format_1_as_they_are_in_earlier(cli):
+    before = read_trial_files()
+    assert grow().manifest()["format"] == 2
+    [kept] = Path("old/earlier").iterdir()
+    assert {name: (kept / name).read_bytes() for name in before} == before
+    for directory in ("old", kept):
+        assert cli("reproduce", directory, "--engine", "local")[0] == 0
 
 
 def test_a_later_format_is_refused_and_left_whole_even_with_fresh(cli):
@@ -150,13 +109,3 @@ def test_a_later_format_is_refused_and_left_whole_even_with_fresh(cli):
     assert status == 2
     assert "needs a newer capray" in err
     assert read_trial_files() == before
-
-
-def test_a_check_names_the_new_default_rate_once_for_all_cluster_sizes(cli):
-    shutil.copytree(DATA / "releases/0.15.0-default", "plain")
-    sweep = "sweep", "plain/sweep.toml", "--engine", "local", "--out", "plain"
-    status, out, _ = cli(*sweep, "--check", "--json")
-    assert status == 1
-    assert [it for it in json.loads(out)["corrections"] if "etcd: workload.rate" in it] == [
-        "etcd: workload.rate now defaults to 24 per second in total instead of 20 for each client."
-    ]

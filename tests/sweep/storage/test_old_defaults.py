@@ -17,7 +17,6 @@ from capray.sweep.grid import sweep_from_dict, sweep_from_manifest
 from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command, scenario_of_row
-from capray.sweep.validity.matching import describe_why_sweep_cannot_resume
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 ROOT = Path(__file__).parents[3]
@@ -67,7 +66,6 @@ def assert_same_trials(output):
     changed = {difference["column"] for difference in report["differences"]}
     assert report["differing"] == len(report["differences"])
     assert not changed & {"record", "scenario", "(row)"}
-    assert report["equal"] or report["corrections"]
 
 
 def scenario_digests(directory):
@@ -96,22 +94,11 @@ def test_the_replay_command_of_an_old_trial_states_its_values(capray, name, labe
     assert json.loads(capray(*arguments, "--json")[1])["digest"] == row["record"]
 
 
-def test_a_check_names_each_changed_default(capray):
-    code, out, _ = capray(*SWEEP, "--check", "--json")
+def test_a_check_names_a_changed_default_and_the_release(capray):
+    code, out, _ = capray(*SWEEP, "--check")
     assert code == 1
-    assert {
-        "cassandra: past_reads now defaults to 1000 instead of 0.",
-        "cassandra: strategy now defaults to network_topology instead of simple.",
-        "etcd: version now defaults to 3.6 instead of 3.4.",
-        "etcd: workload.keys now defaults to 250 instead of 5.",
-        "mysql: failover_tool_node now defaults to 2 instead of -1.",
-        "cloudnativepg: control_plane now defaults to 2 instead of -1.",
-        "postgres: rejoin now defaults to never instead of rewind.",
-        "same:Same: clients[0].library now defaults to cassandra instead of balancer.",
-        "abd: workload.read_share now defaults to 0.2 instead of 0.5.",
-        "abd: A link without a latency now extends the link that it replaces.",
-    } <= set(json.loads(out)["corrections"])
-    assert "final_reads" not in out  # Four nodes still read every key.
+    assert "in the stored results and" in out
+    assert "capray 0.14.0 stored these results" in out
 
 
 @pytest.mark.extended
@@ -119,8 +106,8 @@ def test_resuming_replaces_the_trials_that_the_sweep_no_longer_means(capray):
     before = scenario_digests("defaults")
     assert capray(*SWEEP)[0] == 0
     after = scenario_digests("defaults")
-    kept = map(json.loads, Path("defaults/superseded.jsonl").read_text().splitlines())
-    assert {row["label"]: row["scenario"] for row in kept} == {it: before[it] for it in RESTORED}
+    [kept] = Path("defaults/earlier").iterdir()
+    assert scenario_digests(kept) == before
     assert [label for label in before if after[label] == before[label]] == ["unchanged"]
     assert Results("defaults").manifest()["defaults_revision"] == DEFAULTS_REVISION
     assert capray(*SWEEP, "--check")[0] == 0
@@ -136,15 +123,7 @@ def test_the_old_values_match_the_stored_trials(capray):
     assert capray("reproduce", "defaults")[0] == 0
 
 
-def test_another_change_of_the_sweep_is_still_refused(capray):
-    file = Path("sweep.toml")
-    file.write_text(file.read_text().replace('quiet = "1s"', 'quiet = "2s"'))
-    code, _, err = capray(*SWEEP)
-    assert code == 2
-    assert "Pass --fresh" in err
-
-
-def test_real_trials_are_refused_with_the_options_that_restore_their_values(capray):
+def test_real_trials_with_former_defaults_are_refused_and_never_replaced(capray):
     file = Path("defaults/manifest.json")
     manifest = json.loads(file.read_text()) | {"engine": "real"}
     manifest["spec"]["variants"] = [
@@ -154,19 +133,9 @@ def test_real_trials_are_refused_with_the_options_that_restore_their_values(capr
     raw = tomllib.loads(Path("sweep.toml").read_text())
     raw["variants"] = [it for it in raw["variants"] if it["label"] in REAL]
     sweep = sweep_from_dict(raw, "sweep")
-    with pytest.raises(InputError, match="a default has changed since version 0.14.0") as error:
+    with pytest.raises(InputError, match="in the stored results and") as error:
         ResultsWriter("defaults").require_same_sweep(build_sweep_manifest(sweep, "real", ""))
     assert "--fresh" not in str(error.value)
-    options, _, fields = str(error.value).partition("values, add ")[2].partition(" and state ")
-    options = shlex.split(options)
-    assert "fd_max_interval=2000000s" in options
-    assert "shape = majority" in fields
-    # With these changes, the sweep describes the stored trials again.
-    raw["variants"] = [{"shape": "majority"} | it for it in raw["variants"]]
-    Path("sweep.toml").write_text(tomli_w.dumps(raw))
-    file.write_text(json.dumps(manifest | {"engine": "local"}))
-    _, out, err = capray(*SWEEP, *options, "--check", "--json")
-    assert "differences" in out, err
 
 
 def test_the_defaults_of_a_later_release_are_not_guessed(capray):
@@ -188,39 +157,3 @@ def test_stored_real_trials_keep_their_scenarios(path):
 def test_a_real_manifest_names_the_values_with_which_it_ran():
     variants = Results(ROOT / "results/real/main-experiment").manifest()["spec"]["variants"]
     assert [it["settings"] for it in variants if it["policy"] == "etcd"] == [{"version": "3.4"}]
-
-
-def ask_to_resume(edit):
-    """Return why sweep.toml, after the function `edit` has changed it, cannot resume."""
-    raw = tomllib.loads(Path("sweep.toml").read_text())
-    edit({it["label"]: it for it in raw["variants"]})
-    wanted = build_sweep_manifest(sweep_from_dict(raw, "sweep"), "local", "")
-    return describe_why_sweep_cannot_resume(Path("defaults"), wanted)
-
-
-def state_in_manifest(label, **settings):
-    file = Path("defaults/manifest.json")
-    manifest = json.loads(file.read_text())
-    [variant] = [it for it in manifest["spec"]["variants"] if it["label"] == label]
-    variant["settings"] |= settings
-    file.write_text(json.dumps(manifest))
-
-
-@pytest.mark.parametrize(
-    ("label", "stated"), [("cassandra", {"past_reads": 1000}), ("etcd", {"version": "3.5"})]
-)
-def test_a_script_may_drop_a_value_whose_default_has_changed(capray, label, stated):
-    state_in_manifest(label, **stated)
-    assert ask_to_resume(lambda variants: None) == ""
-
-
-def test_a_script_may_not_drop_another_value(capray):
-    state_in_manifest("etcd", election_timeout="2s")
-    assert "election_timeout is 2s in the stored results" in ask_to_resume(lambda variants: None)
-
-
-def test_a_refusal_names_the_value_that_the_user_changed(capray):
-    reason = ask_to_resume(
-        lambda variants: variants["cassandra"].update(settings={"past_reads": 7})
-    )
-    assert "past_reads is 0 in the stored results and 7 in this run" in reason

@@ -14,10 +14,7 @@ from support.recordings import OLD_RESULTS
 import capray
 from capray.sweep.grid import points, sweep_from_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.storage.migration.resuming import (
-    engine_of_unlogged_trials,
-    keep_fixed_length_of_real_trials,
-)
+from capray.sweep.storage.manifest import engine_of_stored_trials
 from capray.sweep.study_framework.study import read_study_results
 
 NAMES = sorted(file.parent.name for file in OLD_RESULTS.glob("*/manifest.json"))
@@ -77,19 +74,8 @@ def test_a_fault_loses_the_period_that_it_never_used():
 
 def test_trials_without_a_log_ran_in_tasks_if_the_engine_was_mixed():
     manifest = capray.Results(OLD_RESULTS / "0.1.0-policy-path").manifest()
-    assert engine_of_unlogged_trials(manifest) == "local"
-    assert engine_of_unlogged_trials({**manifest, "engine": "mixed"}) == "tasks"
-
-
-@pytest.mark.parametrize(
-    ("name", "is_extended"),
-    [("real-vs-simulated", False), ("0.1.0-policy-path", True), ("new", True)],
-)
-def test_only_real_trials_keep_their_fixed_length(name, is_extended):
-    grid = capray.Grid(nodes=[3], durations=["1s"])
-    variants = [capray.Variant(label="abd", policy="abd")]
-    sweep = capray.Sweep(name="it", variants=variants, grids=[grid], until_settled=True)
-    assert keep_fixed_length_of_real_trials(sweep, OLD_RESULTS / name).until_settled == is_extended
+    assert engine_of_stored_trials(manifest) == "local"
+    assert engine_of_stored_trials({**manifest, "engine": "mixed"}) == "tasks"
 
 
 @pytest.mark.extended

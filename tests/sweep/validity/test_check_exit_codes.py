@@ -1,8 +1,5 @@
 """`--check` passes if the command describes the stored trials, and fails otherwise."""
 
-import subprocess
-import sys
-
 import pytest
 import tomli_w
 from support.command_line import run_cli
@@ -40,26 +37,6 @@ def test_the_specification_is_judged_by_its_trials(tmp_path, monkeypatch, capsys
     code, *output = run_cli(monkeypatch, capsys, *command, "--check")
     assert code == status
     assert ("until_settled" in "".join(output)) == bool(status)
-
-
-@pytest.mark.extended
-def test_the_batches_of_the_pbs_study_pass_only_with_their_own_options(tmp_path):
-    def exit_code(*options):
-        study = [
-            "experiment",
-            "pbs_staleness",
-            "--scale",
-            "ci",
-            "--engine",
-            "local",
-            "--out",
-            "out",
-        ]
-        return subprocess.call([sys.executable, "-m", "capray", *study, *options], cwd=tmp_path)
-
-    assert exit_code("--samples", "100") == 0
-    assert exit_code("--samples", "100", "--check") == 0
-    assert exit_code("--samples", "200", "--check") == 1
 
 
 def test_a_trial_that_only_one_side_has_is_attributed_to_that_side():

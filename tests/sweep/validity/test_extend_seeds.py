@@ -15,7 +15,6 @@ from capray.sweep.run import run_sweep
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row, scenario_toml
-from capray.sweep.storage.migration.resuming import keep_stored_fixed_seed_count
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}
@@ -73,19 +72,6 @@ def test_a_new_directory_reuses_trials_of_the_same_sweep_with_fewer_seeds(tmp_pa
 AS_NEEDED = msgspec.structs.replace(
     SWEEP, seeds=3, until=SeedStoppingRule(measure="availability_during", width=1.0, max_seeds=4)
 )
-
-
-@pytest.mark.extended
-def test_an_adaptive_sweep_resumes_a_directory_started_with_the_maximum_seed_count(tmp_path):
-    """With as many seeds for every point as it could add: so did earlier versions."""
-    counted(tmp_path / "a", 4)
-    counted(tmp_path / "b", 3)
-    assert keep_stored_fixed_seed_count(AS_NEEDED, tmp_path / "a") == of_seeds(4)
-    assert (
-        keep_stored_fixed_seed_count(AS_NEEDED, tmp_path / "b")
-        == keep_stored_fixed_seed_count(AS_NEEDED, tmp_path / "c")
-        == AS_NEEDED
-    )
 
 
 @pytest.mark.extended

@@ -96,7 +96,6 @@ def test_the_counts_of_reused_trials_survive_without_their_log(stored):
     edit_manifest(stored, engine="mixed", ran_on={"actors": 1, "tasks": 1}, cross_checked=1)
     manifest = capray.run_sweep(sweep_with(seeds=2), stored.path, "local").manifest()
     assert manifest["ran_on"] == {"actors": 1, "tasks": 1, "local": 2}
-    assert manifest["cross_checked"] == 1
 
 
 @pytest.mark.parametrize(
@@ -142,39 +141,6 @@ def test_check_ends_a_script_before_it_can_write(
     assert files_in(tmp_path) == before
 
 
-def test_reproduce_names_later_corrections_of_the_policy_that_differs(tmp_path, capsys):
-    variants = [{"label": name, "policy": name} for name in ("redis", "zookeeper")]
-    results = capray.run_sweep(sweep_with(variants=variants), tmp_path, "local")
-    record = results.ordered()[0]["record"]
-    results.trials_path.write_text(results.trials_path.read_text().replace(record, "earlier"))
-
-    def corrected_policies():
-        assert reproduce_directory(tmp_path, "local", None, True) == 1
-        return {
-            line.partition(":")[0] for line in json.loads(capsys.readouterr().out)["corrections"]
-        }
-
-    assert corrected_policies() == set()
-    edit_manifest(results, models_revision=0)
-    assert corrected_policies() == {"redis"}
-
-
-@pytest.mark.parametrize(
-    ("column", "policies"),
-    [("leader_changes", ["kafka"]), ("no_leader_during_us", ["kafka"]), ("messages", [])],
-)
-def test_reproduce_names_a_correction_that_changed_only_roles(column, policies, tmp_path, capsys):
-    base = {"workload": {"keys": 5}}
-    sweep = sweep_with(variants=[{"label": "a", "policy": "kafka", "base": base}])
-    results = capray.run_sweep(sweep, tmp_path, "local")
-    lines = [json.dumps({**row, column: 99}) + "\n" for row in results.rows()]
-    results.trials_path.write_text("".join(lines))
-    edit_manifest(results, models_revision=6)
-    assert reproduce_directory(tmp_path, "local", None, True) == 1
-    corrections = json.loads(capsys.readouterr().out)["corrections"]
-    assert [line.partition(":")[0] for line in corrections] == policies
-
-
 @pytest.mark.parametrize("length", [{}, {"after": "20s"}, {"after_us": 20_000_000}])
 def test_only_a_sweep_without_a_length_runs_until_it_has_settled(length):
     sweep = sweep_from_dict({"variants": [VARIANT], "grids": [GRID], **length}, "mine")
@@ -211,3 +177,11 @@ def test_compare_says_that_only_the_seeds_differ(tmp_path, monkeypatch, capsys):
     assert status == 0
     assert out.startswith("The results have no paired trials")
     assert "Only the seeds differ" in " ".join(out.split())
+
+
+def test_reproduce_names_the_release_of_results_that_differ(stored, capsys):
+    record = stored.ordered()[0]["record"]
+    stored.trials_path.write_text(stored.trials_path.read_text().replace(record, "earlier"))
+    edit_manifest(stored, version="0.9.0")
+    assert reproduce_directory(stored.path, "local", None, False) == 1
+    assert "capray 0.9.0 stored these results" in capsys.readouterr().out

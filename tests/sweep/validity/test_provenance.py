@@ -1,6 +1,5 @@
 """Rows that are there are taken where what they were made of is the same; results carry it along."""
 
-import json
 import sys
 
 import pytest
@@ -20,7 +19,7 @@ from capray.sweep.validity.provenance import (
     read_module_and_local_import_sources,
     read_profile_and_client_sources,
 )
-from capray.sweep.validity.verification import cheapest_trial_per_configuration
+from capray.sweep.validity.spot_check import check_cheapest_trials
 from capray.user_files.user_sources import code_digest
 
 POLICY = """
@@ -88,8 +87,8 @@ def test_stored_trials_are_not_reused_after_a_custom_policy_changes(tmp_path, ru
     )
     (tmp_path / "rules.py").write_text('ANSWER = "fail"  # of what mine.py imports beside it\n')
     status, said = run_in_folder(tmp_path, *sweep, "after")
-    assert status == 2 and "rules.py has changed since" in said and "--fresh" in said
-    assert run_in_folder(tmp_path, *sweep, "after", "--fresh")[0] == 0
+    assert status == 0
+    assert "because rules.py has changed" in said
     assert run_in_folder(tmp_path, "compare", "before", "after", "--worse")[0] == 1
     assert (tmp_path / "after/sources/rules.py").read_text().startswith('ANSWER = "fail"')
 
@@ -172,39 +171,6 @@ def test_a_changed_latency_table_requires_a_fresh_sweep(measured):
     assert run(measured, fresh=True).digest() != first
 
 
-def as_released(directory):
-    """The manifest as commit 06f9115 wrote it."""
-    path = directory / "manifest.json"
-    manifest = json.loads(path.read_text())
-    manifest["spec"]["base"]["link"]["latency"] = {"shape": "empirical", "file": "cdf.csv"}
-    del manifest["capray"]
-    path.write_text(json.dumps(manifest))
-
-
-def test_a_directory_of_an_earlier_version_resumes_only_if_its_inputs_are_unchanged(
-    measured, monkeypatch
-):
-    monkeypatch.chdir(measured)
-    digest = run(measured).digest()
-    as_released(measured / "out")
-    assert run(measured).digest() == digest
-    as_released(measured / "out")
-    (measured / "cdf.csv").write_text("probability,time_ms\n0,1\n0.5,5\n1,90\n")
-    with pytest.raises(InputError, match="give different results now.*fresh=True"):
-        run(measured)
-
-
-def test_after_capray_changes_a_stored_trial_is_rerun_and_compared(measured, monkeypatch):
-    digest = run(measured).digest()
-    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "another")
-    assert run(measured).digest() == digest
-    trials = measured / "out/trials.jsonl"
-    trials.write_text(trials.read_text().replace('"availability": 1.0', '"availability": 0.5'))
-    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "a third")
-    with pytest.raises(InputError, match="availability of trial .* was 0.5 and is now 1.0"):
-        run(measured)
-
-
 def test_a_results_directory_name_may_contain_glob_and_percent_characters(measured):
     sweep = sweep_from_dict(read_toml(measured / "measured.toml"), "measured")
     for name in ("a [b]", "c*?", "%41"):
@@ -229,7 +195,7 @@ def test_the_fresh_option_does_not_delete_the_users_files(measured):
     [
         ("policies", True),
         ("a_new_folder", True),
-        ("addons/builtin_studies", True),
+        ("addons/validation", True),
         ("addons/play", False),
         ("plotting", False),
         ("experiments", False),
@@ -249,12 +215,13 @@ def test_the_digest_of_capray_covers_every_folder_that_can_change_a_row(
 
 def test_the_cheapest_trial_of_each_configuration_is_chosen_for_the_rerun():
     rows = [
-        {"key": f"{label}/{nodes}", "policy": "abd", "label": label, "nodes": nodes}
+        {"key": f"{label}/{nodes}", "label": label, "nodes": nodes, "duration_us": 0, "record": ""}
         for label in ("local clients", "load balancer")
         for nodes in (5, 3)
     ]
-    chosen = cheapest_trial_per_configuration(rows)
-    assert [row["key"] for row in chosen] == ["load balancer/3", "local clients/3"]
+    chosen = []
+    assert check_cheapest_trials(rows, lambda row: chosen.append(row["key"]) or row) == ""
+    assert chosen == ["local clients/3", "load balancer/3"]
 
 
 def test_a_sweep_removes_the_temporary_file_of_a_killed_writer(measured):
