@@ -1,13 +1,19 @@
 """How do hinted handoff and read repair make Cassandra's replicas converge after a partition?
 
     python experiments/cassandra_repair.py
+    python experiments/cassandra_repair.py --ablation --scale ci --engine local
 
 The script splits 5 nodes into groups of 2 and 3, and turns each mechanism on and off. Every node
 stores every key. Each of 40 keys is written once during the partition, at consistency level ONE, so
 one side misses that write. Nothing is written after the partition heals, because a new write would
 bring a key's replicas together and hide whether a mechanism did. Clients read at QUORUM throughout,
 because a read at ONE asks a single replica and so finds nothing to repair. The clients stop
-60 s after the heal. `capray experiment repair_ablation` adds anti-entropy repair and hint windows.
+60 s after the heal.
+
+`--ablation` adds anti-entropy repair, and hint windows that are too short, under a usual workload.
+Each of 60 keys then has three replicas, and popular keys are still written for 20 s after the heal.
+After a quiet minute, every node reads every key, and what those reads repair does not count.
+Anti-entropy runs every 20 s here, whereas operators usually run it weekly.
 
 The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
 all messages pass through a network actor, which applies the partition. Every engine gives identical
@@ -15,6 +21,10 @@ results, and `--engine local` needs no Ray.
 """
 
 import sys
+from argparse import ArgumentParser, Namespace
+from itertools import compress, product
+
+import polars as pl
 
 import capray
 
@@ -22,7 +32,7 @@ NODES = 5
 KEYS = 40
 START_US = 2_000_000
 READ_LEVEL = "QUORUM"
-TITLE = f"Repair of {KEYS} keys after a network partition, with reads at {READ_LEVEL}"
+TITLE = f"Repair after a network partition, with reads at {READ_LEVEL}"
 METRICS = ["convergence", "stale_read_fraction_after"]
 # For each configuration, whether it has hinted handoff and whether it has read repair.
 MECHANISMS = {
@@ -31,19 +41,32 @@ MECHANISMS = {
     "Read repair only": (False, True),
     "Neither": (False, False),
 }
+# The remaining constants belong to `--ablation`.
+PARTS = ["hints", "read repair", "anti-entropy"]
+WORKLOAD = {"rate": 4, "keys": 60, "key_distribution": "zipfian", "read_share": 0.7}
+WINDOWS = {
+    "ci": ["10s", "3h"],
+    "default": ["5s", "15s", "30s", "60s", "3h"],
+    "full": ["2s", "5s", "10s", "15s", "30s", "60s", "120s", "300s", "3h"],
+}
+DURATIONS = {
+    "ci": ["20s", "60s"],
+    "default": ["2s", "10s", "20s", "60s", "120s"],
+    "full": ["1s", "2s", "5s", "10s", "20s", "43s", "60s", "90s", "120s", "300s"],
+}
 
 
-def cassandra(label: str, hints: bool, read_repair: bool, replicas: int | str) -> capray.Variant:
-    """Return Cassandra with the given repair mechanisms."""
+def cassandra(label: str, hints: bool, read_repair: bool, **more: object) -> capray.Variant:
+    """Return Cassandra with the given repair mechanisms and further settings."""
     settings = {
-        "replication_factor": replicas,
+        "replication_factor": 3,
         "write_consistency": "ONE",
         "read_consistency": READ_LEVEL,
         "hinted_handoff": hints,
         "read_repair": "blocking" if read_repair else "none",
     }
     name = f"Cassandra, {label.lower()}"
-    return capray.Variant(label=label, name=name, policy="cassandra", settings=settings)
+    return capray.Variant(label=label, name=name, policy="cassandra", settings=settings | more)
 
 
 def writes_during(duration: str, nodes: int) -> list[dict]:
@@ -63,8 +86,11 @@ def writes_during(duration: str, nodes: int) -> list[dict]:
     ]
 
 
-def build_sweep(small: bool, *, nodes=(NODES,), durations=()) -> capray.Sweep:
+def build_sweep(options: Namespace, *, nodes=(NODES,), durations=()) -> capray.Sweep:
     """Return the trials to run: mechanisms x partition durations x seeds."""
+    if options.ablation or options.window or options.repair_every:
+        return build_ablation(options, nodes, durations or DURATIONS[options.scale])
+    small = options.scale == "ci"
     durations = durations or (("3s", "5s") if small else ("5s", "10s", "20s", "40s"))
     # Each point has its own grid, because the times and the nodes of the writes depend on it.
     grids = tuple(
@@ -76,51 +102,99 @@ def build_sweep(small: bool, *, nodes=(NODES,), durations=()) -> capray.Sweep:
     )
     replicas = nodes[0] if len(nodes) == 1 else "nodes"  # This word stands for each size in turn.
     return capray.Sweep(
-        name="cassandra-repair-small" if small else "cassandra-repair",
-        variants=tuple(cassandra(label, *both, replicas) for label, both in MECHANISMS.items()),
+        name="cassandra-repair",
+        variants=[cassandra(it, *MECHANISMS[it], replication_factor=replicas) for it in MECHANISMS],
         grids=grids,
-        seeds=1 if small else 3,
         at_us=START_US,
         after="30s" if small else "60s",  # Read repair needs time until every key has been read.
         base={"workload": {"rate": 5, "keys": KEYS, "read_share": 1}},
     )
 
 
-def count_converged(trials) -> str:
-    """Count the trials with a time to converge, unless none of them could measure that time."""
+def build_ablation(options: Namespace, nodes, durations) -> capray.Sweep:
+    """Return all combinations of the three mechanisms, and hints alone with each window."""
+    every, windows = options.repair_every or "20s", options.window or WINDOWS[options.scale]
+    lengths = {"durations": durations, "window": windows, "repair-every": [every]}
+    for option, values in lengths.items():
+        if not all(capray.duration_us(length, option) for length in values):
+            raise capray.InputError(f"{option}: '0s' is not accepted; it takes a duration above 0")
+    if min(nodes) < 3:
+        accepted = "at least 3, which is the replication factor"
+        raise capray.InputError(f"nodes: {min(nodes)} is not accepted; it takes {accepted}")
+    variants = []
+    for switches in product((False, True), repeat=len(PARTS)):
+        label = " + ".join(compress(PARTS, switches)) or "nothing"
+        interval = every if switches[-1] else "0s"
+        variants.append(cassandra(label, *switches[:2], anti_entropy_interval=interval))
+    for window in windows:
+        variants.append(cassandra(f"hint window {window}", True, False, max_hint_window=window))
+    return capray.Sweep(
+        name="repair-ablation",
+        variants=variants,
+        nodes=nodes,
+        durations=durations,
+        seeds=5,
+        after="20s",
+        base={"quiet_us": 60_000_000, "workload": WORKLOAD},
+    )
+
+
+def add_options(parser: ArgumentParser) -> None:
+    """Add the options of the ablation."""
+    add = parser.add_argument
+    add("--ablation", action="store_true", help="Also try anti-entropy repair and hint windows.")
+    add("--window", action="append", help="A hint window of the ablation. Repeat it for several.")
+    add(
+        "--repair-every", help="The ablation's interval of anti-entropy repair. The default is 20s."
+    )
+
+
+def watched_us(results: capray.Results) -> int:
+    """Return the time after the heal in which convergence counts, which excludes the final reads."""
+    sweep = results.manifest()["spec"]
+    return sweep["after_us"] + sweep["base"].get("quiet_us", 0)
+
+
+def count_converged(trials: pl.DataFrame, within_us: int) -> str:
+    """Count the trials that converged in time, unless none of them could measure that time."""
     is_measured = capray.format_mean(trials, "convergence") != "n/a"
-    return str(trials["convergence_us"].count()) if is_measured else "an unknown number"
+    count = (trials["convergence_us"] < within_us).sum() if is_measured else "an unknown number"
+    return f"{count} of {len(trials)}"
 
 
 def answer(results: capray.Results) -> str:
-    """Say how many trials converged with each mechanism, how fast, and for how long they ran."""
-    trials = results.frame()
-    counts = [
-        f"in {count_converged(own)} of {len(own)} trial{'s' * (len(own) != 1)} with {label.lower()}"
-        for label in MECHANISMS
-        if len(own := trials.filter(label=label))
-    ]
-    first_and_last = dict.fromkeys([counts[0], counts[-1]])
-    sentences = [f"Replicas converged {', and '.join(first_and_last)}."]
-    if others := counts[1:-1]:
-        sentences.append(f"They converged {', and '.join(others)}.")
-    if longest_us := trials["convergence_us"].max():
-        sentences.append(f"The slowest trial that converged took {longest_us / 1e6:.1f} s.")
-    after_s = results.manifest()["spec"]["after_us"] / 1e6
-    sentences.append(f"The clients kept reading at {READ_LEVEL} for {after_s:g} s after the heal.")
-    return " ".join(sentences)
+    """Say with which mechanisms the replicas converged in every trial, and with which they did not."""
+    within_us = watched_us(results)
+    groups: dict[str, list[str]] = {}
+    for own in results.frame().partition_by("label"):
+        groups.setdefault(count_converged(own, within_us), []).append(f'"{own["label"][0]}"')
+    counts = (f"in {count} trials with {' or '.join(labels)}" for count, labels in groups.items())
+    return f"Within {within_us / 1e6:g} s of the heal, replicas converged {', and '.join(counts)}."
 
 
 def table(results: capray.Results) -> list[list[str]]:
     """Return the mean of each metric at each point."""
-    rows = [["Repair", "Nodes", "Partition", "Time to converge", "Stale reads afterwards"]]
+    rows = [
+        ["Repair", "Nodes", "Partition", "Converged", "Time to converge", "Stale reads afterwards"]
+    ]
+    within_us = watched_us(results)
     for point, own in results.frame().group_by("label", "nodes", "duration", maintain_order=True):
-        rows.append([*map(str, point), *(capray.format_mean(own, metric) for metric in METRICS)])
+        means = (capray.format_mean(own, metric) for metric in METRICS)
+        rows.append([*map(str, point), count_converged(own, within_us), *means])
     return rows
 
 
+STUDY = capray.Study(
+    question=__doc__.partition("\n")[0],
+    sweep=build_sweep,
+    options=add_options,
+    answer=answer,
+    table=table,
+    seeds={"ci": 1, "default": 3, "full": 30},
+)
+
 if __name__ == "__main__":
-    results = capray.run_sweep_script(build_sweep, __doc__, answer=answer, table=table)
+    results = capray.run_sweep_script(STUDY, __doc__)
     if results.frame()["availability_write"].max():
         plot = capray.plot_curves(results, results.path / "plot.html", metrics=METRICS, title=TITLE)
         print("Plot:", plot, file=sys.stderr)

@@ -1,131 +1,113 @@
 """Is MongoDB CP or AP? The answer depends on the write concern and the read concern.
 
-The primary and one secondary of a five-member replica set are partitioned from the majority for 60
-s, under four combinations of write concern and read concern. `--durations` and `--nodes` change
-this comparison, and leave out the real measurements unless `--only` names them.
-
-The study also repeats failover measurements of real replica sets, both our own and published ones.
-In the JSON output, `within` says whether the real value agrees with the simulated trials under the
-rule in docs/validation.md. If it does not, `why` gives the cause if it is known.
-
-To adapt a copy, edit the constants at its top.
-
     python experiments/mongodb.py --scale ci --engine local
-    python experiments/mongodb.py --only ours --json
+
+The primary and one secondary of a five-member replica set are partitioned from the majority for 60
+s, under four combinations of write concern and read concern. An election begins after 10 s, so a
+partition of less than 20 s sees hardly any request after the failover.
+
+`capray experiment real_mongodb` compares the model with real replica sets. To adapt a copy, edit the
+constants at its top.
 """
 
-from argparse import ArgumentParser, Namespace
-from collections.abc import Sequence
-from itertools import product
+import sys
+from argparse import Namespace
 
-from capray import Grid, Study, Sweep, Variant, run_sweep_script
-from capray.addons.builtin_studies.mongodb import (
-    AT_S,
-    MEASURES,
-    REAL,
-    SOURCES,
-    ConcernConfig,
-    Report,
-    invalid_value,
-    partition_seconds,
-    repeat_real_run,
-    require_two_sides,
-    row_of,
-)
-from capray.replica import SECOND
+import polars as pl
 
-CHOICES = (
-    ConcernConfig(1, "local", "primary", "AP until the old primary steps down"),
-    ConcernConfig(
-        "majority", "local", "primary", "CP for writes, but reads may be rolled back (the default)"
-    ),
-    ConcernConfig("majority", "majority", "nearest", "CP for writes, AP for reads"),
-    ConcernConfig("majority", "linearizable", "primary", "CP"),
-)
-NODES = 5
+import capray
 
-PARTITION = "leader-minority"
-PARTITION_TEXT = "The primary is on the minority side of a network partition"
-CUT_S, AFTER_S = 60, 25  # The partition's duration, and how long the clients continue after it.
+# Each configuration has a write concern, a read concern and a read preference.
+CONCERNS = {
+    "w: 1, read local": (1, "local", "primary"),
+    "w: majority, read local": ("majority", "local", "primary"),
+    "w: majority, read majority, from any member": ("majority", "majority", "nearest"),
+    "w: majority, read linearizable": ("majority", "linearizable", "primary"),
+}
 WORKLOAD = {"rate": 5, "keys": 5}  # The workload of the nine-database sweep.
-QUESTION = "question"
+AVAILABLE = 0.95  # A side is available if it serves this fraction of its reads and of its writes.
+SHORTEST_CONCLUSIVE_S = 20
+WRITES, READS = "availability_during_minority_write", "availability_during_minority_read"
+METRICS = {
+    "linearizable": "Linearizable trials",
+    "lost_writes": "Lost writes",
+    "provably_stale_read_fraction_during": "Stale reads",
+    WRITES: "Minority's writes served",
+    READS: "Minority's reads served",
+    "write_outage": "Write outage",
+}
 
 
-def options(parser: ArgumentParser) -> None:
-    """Add the option that selects the parts of the study."""
-    parser.add_argument(
-        "--only",
-        nargs="+",
-        help=(
-            f"Run only these parts. `{QUESTION}` is the comparison of write and read "
-            f"concerns, and {', '.join(SOURCES)} are sources of real measurements. The "
-            "default is all parts, or question and real-rock at scale ci."
-        ),
-    )
-
-
-def concern_variant(choice: ConcernConfig) -> Variant:
-    """Return the configuration with one combination of concerns."""
-    settings = dict(zip(("w", "read_concern", "read_preference"), choice))
-    return Variant(
-        label=choice.name,
-        policy="mongodb",
-        settings=settings,
-        shape=PARTITION,
+def build_sweep(options: Namespace, *, nodes=(5,), durations=("60s",)) -> capray.Sweep:
+    """Return the trials to run: concerns x cluster sizes x partition durations."""
+    if min(nodes) < 3:
+        raise capray.InputError(f"nodes: {min(nodes)} is not accepted; it takes at least 3")
+    for duration in durations:
+        if not capray.duration_us(duration, "durations"):
+            raise capray.InputError(
+                f"durations: {duration!r} is not accepted; it takes a duration above 0"
+            )
+    variants = [
+        capray.Variant(
+            label=label,
+            policy="mongodb",
+            settings=dict(zip(("w", "read_concern", "read_preference"), concerns)),
+            shape="leader-minority",
+        )
+        for label, concerns in CONCERNS.items()
+    ]
+    return capray.Sweep(
+        name="mongodb",
+        variants=variants,
+        nodes=nodes,
+        durations=durations,
+        at="10s",
+        after="25s",
         base={"workload": WORKLOAD},
     )
 
 
-def sweep_of(
-    given: Namespace, *, durations: Sequence[str] = (), nodes: Sequence[int] = ()
-) -> Sweep:
-    """Build a sweep of the selected parts of the MongoDB study: the four combinations of write
-    concern and read concern, and the measurements of real replica sets.
-    """
-    parts = (QUESTION, *SOURCES)
-    stock = (QUESTION, "real-rock") if given.scale == "ci" else parts
-    only = given.only or ((QUESTION,) if durations or nodes else stock)
-    for name in only:
-        if name not in parts:
-            raise invalid_value("only", name, f"one of {', '.join(parts)}")
-    if (durations or nodes) and QUESTION not in only:
-        accepted = f"{QUESTION}, because --durations and --nodes cannot change a real measurement"
-        raise invalid_value("only", " ".join(only), accepted)
-    require_two_sides(nodes)
-    choices = CHOICES if QUESTION in only else ()
-    reals = [real for real in REAL if real.source in only]
-    lengths = list(map(partition_seconds, durations)) or [float(CUT_S)]
-    sizes = {
-        size: [choice.name for choice in choices]
-        for size in product(nodes or [NODES], lengths)
-        if choices
-    }
-    for real in reals:
-        size = 5 if real.fault == "two" else 3, real.lasts_s + 1
-        sizes.setdefault(size, []).append(real.name)
-    return Sweep(
-        name="mongodb",
-        variants=(*map(concern_variant, choices), *map(repeat_real_run, reals)),
-        grids=tuple(
-            Grid(nodes=(count,), durations=(f"{lasts}s",), labels=tuple(labels))
-            for (count, lasts), labels in sizes.items()
-        ),
-        at_us=AT_S * SECOND,
-        after_us=AFTER_S * SECOND,
-    )
+def classify(means: pl.DataFrame) -> str:
+    """Return the class of the CAP theorem that the means of one configuration prove, and why."""
+    verdicts = means.filter(metric="linearizable")
+    served = means.filter(pl.col("metric").is_in([WRITES, READS]))["mean"]
+    is_violated, is_unavailable = (verdicts["mean"] < 1).any(), (served < AVAILABLE).any()
+    if is_violated and is_unavailable:
+        return "neither CP nor AP (not linearizable, and its minority was unavailable)"
+    if is_violated and not served.has_nulls():
+        return "AP (available on the minority side, but not linearizable)"
+    is_long = means["duration_s"].max() >= SHORTEST_CONCLUSIVE_S
+    if is_unavailable and is_long and len(verdicts.filter(mean=1, omitted=0)) == len(verdicts):
+        return "CP (linearizable in every trial, and unavailable on the minority side)"
+    return "of no class that these trials can show"
 
 
-REPORT = Report(choices=CHOICES, partition_text=PARTITION_TEXT)
-STUDY = Study(
+def answer(results: capray.Results) -> str:
+    """Say with which configurations MongoDB was CP, AP or neither."""
+    labels: dict[str, list[str]] = {}
+    for own in results.summary("linearizable", WRITES, READS).partition_by("label"):
+        labels.setdefault(classify(own), []).append(f'"{own["label"][0]}"')
+    return "\n".join(f"MongoDB was {kind} with {' or '.join(it)}." for kind, it in labels.items())
+
+
+def table(results: capray.Results) -> pl.DataFrame:
+    """Return the mean of each metric at each point."""
+    means = results.summary(*METRICS)
+    varied = [axis for axis in ("nodes", "duration") if means[axis].n_unique() > 1]
+    cells = means.pivot("metric", index=["label", *varied], values="text")
+    return cells.rename({"label": "Configuration"} | METRICS)
+
+
+STUDY = capray.Study(
     question="Is MongoDB CP or AP?",
-    sweep=sweep_of,
-    options=options,
-    row_of=row_of,
-    titles=MEASURES,
-    answers=REPORT.answers,
-    page=REPORT.page,
+    sweep=build_sweep,
+    answer=answer,
+    table=table,
     seeds={"ci": 2, "default": 16, "full": 16},
 )
 
 if __name__ == "__main__":
-    run_sweep_script(STUDY, __doc__)
+    results = capray.run_sweep_script(STUDY, __doc__)
+    plot = results.path / "plot.html"
+    capray.plot_curves(results, plot, metrics=list(METRICS), title=STUDY.question)
+    print("Plot:", plot, file=sys.stderr)

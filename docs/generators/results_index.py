@@ -7,9 +7,9 @@ A stored result is a directory in `results/` that git tracks, so `git add -f` a 
 Its finding is written to `answer.txt` and its plot to `plot.svg` in that directory.
 
 A plain sweep gets the headline and the curves figure of its report, unless its experiment defines
-`answer(results)`, `METRICS`, `TITLE` or `draw_plot(results)`. A study with a report of its own gets
-the finding and a figure of that report. Such a figure needs the extra `png` and Chromium, so it is
-redrawn only if the digest of its results has changed, or if `--all` is given.
+`answer(results)`, `METRICS`, `TITLE` or `build_figure(results)`, or `STORED_PLOTS` has a figure for
+it. A study with a report of its own gets the finding and a figure of that report. A Plotly figure
+needs the extra `png` and Chromium, so it is redrawn only if the digest of its results has changed, or if `--all` is given.
 
 The trials in `results/real/` have no answers of their own. The index links to
 `docs/validation.md` instead.
@@ -23,7 +23,6 @@ import shlex
 import subprocess
 import sys
 from collections.abc import Mapping
-from inspect import getmembers, ismethod
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -43,6 +42,7 @@ from capray.sweep.specification.study_registry import is_retired_study
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.study_framework.study import read_study_results, study_named
 from generators.experiments_index import render_experiments_page
+from generators.script_figures import STORED_PLOTS
 from generators.two_nodes_figure import draw_two_nodes
 
 COMMAND = "python docs/generate.py indexes"
@@ -300,10 +300,9 @@ def _question(result: StoredResult) -> str:
 
 
 def _definitions(result: StoredResult) -> Mapping[str, Any]:
-    """Return the names that the result's script and its `REPORT` define, if it has a script."""
+    """Return the names that the result's script defines, if it has a script."""
     script = _script_path(result)
-    names = runpy.run_path(str(script)) if script.is_file() else {}
-    return names | (dict(getmembers(names["REPORT"], ismethod)) if "REPORT" in names else {})
+    return runpy.run_path(str(script)) if script.is_file() else {}
 
 
 def compute_answer(result: StoredResult) -> str:
@@ -335,19 +334,22 @@ def _overwrite(path: Path, content: str | bytes) -> None:
 def draw_plot(result: StoredResult) -> None:
     """Write the plot of a result. Raise InputError if the plot needs an extra that is missing."""
     plot, results = result.path / PLOT, Results(result.path)
-    if not result.has_own_figure:
-        own = _definitions(result)
+    own = {} if result.has_own_figure else _definitions(result)
+    if not (result.has_own_figure or "build_figure" in own):
         if _script(result) == "two_nodes.py":
             svg = draw_two_nodes(results)
-        elif "draw_plot" in own:
-            svg = own["draw_plot"](results)
+        elif draw := STORED_PLOTS.get(result.path.name) or own.get("draw_plot"):
+            svg = draw(results)
         else:
-            curves = load_curves(results, own.get("METRICS", ()), title=own.get("TITLE", ""))
+            curves = load_curves(results, list(own.get("METRICS", ())), title=own.get("TITLE", ""))
             svg = draw_curves_svg(curves)
         _overwrite(plot, f"{svg}\n{result.stamp}")
         return
-    page = read_study_results(result.path).page
-    figure = page.figures[main_figure_name(page)]
+    if result.has_own_figure:
+        page = read_study_results(result.path).page
+        figure = page.figures[main_figure_name(page)]
+    else:
+        figure = own["build_figure"](results)
     if problem := write_pictures({plot: figure}, write=_overwrite):
         raise InputError(f"{result.path.name}/{problem}")
     svg = plot.read_text(encoding="utf-8")
@@ -364,7 +366,8 @@ def write_index(folder: Path, redraw_all: bool = False) -> None:
     """
     for result in find_stored_results(folder):
         _overwrite(result.path / ANSWER, compute_answer(result) + "\n")
-        if redraw_all or not (result.has_own_figure and result.has_current_plot):
+        needs_browser = result.has_own_figure or "build_figure" in _definitions(result)
+        if redraw_all or not (needs_browser and result.has_current_plot):
             draw_plot(result)
     _overwrite(folder / "README.md", render_index(folder))
     if (experiments := folder.parent / "experiments").is_dir():

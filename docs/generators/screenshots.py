@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -19,20 +20,19 @@ from capray.simulation.trial import simulate
 from capray.summaries.over_time.record_rows import build_record_curves
 from capray.summaries.over_time.time_caption import describe_time_curves
 from capray.sweep.run import run_sweep
-from capray.sweep.specification.study_registry import import_study_module
 from capray.sweep.study_framework.scripts import load_script
 from generators.chromium import open_browser
 from generators.doc_pages import DOCS, IMAGES, code_blocks
+from generators.script_figures import draw_kafka
 
 
 def draw_kafka_outcomes() -> None:
     """Run `capray experiment kafka`, and draw the outcomes of 100 messages into docs/images/."""
     _, sweep, _ = parse_request("kafka", [])
     with TemporaryDirectory() as folder:
-        rows = list(run_sweep(sweep, folder, engine="local").ordered())
-    for name, svg in render_svg_versions(
-        "kafka", lambda *style: import_study_module("kafka").REPORT.draw_outcomes_svg(rows, *style)
-    ).items():
+        results = run_sweep(sweep, folder, engine="local")
+        figures = render_svg_versions("kafka", partial(draw_kafka, results))
+    for name, svg in figures.items():
         (IMAGES / name).write_text(svg, encoding="utf-8")
 
 

@@ -7,8 +7,6 @@ from collections.abc import Mapping, Sequence
 from inspect import getdoc
 
 import capray
-from capray.addons.builtin_studies.member_replacement.outcomes import ADD, REMOVE
-from capray.addons.builtin_studies.member_replacement.report import format_case_cell
 from capray.addons.configs.cluster import Affects
 from capray.addons.configs.harm import Harm
 from capray.addons.configs.premise import Premise
@@ -22,12 +20,35 @@ from capray.scenario.membership_changes import CHANGES
 from capray.scenario.named_faults import KINDS as NAMED_FAULTS
 from capray.scenario.named_faults import FaultProfile
 from capray.scenario.partition_shapes import NAMED, complete_partition, resolve
-from capray.sweep.study_framework.measured_vs_published import group_by
-from capray.sweep.study_framework.study import read_study_results
+from capray.sweep.results import Results
+from capray.sweep.study_framework.scripts import load_script
 from generators.doc_pages import ROOT, markdown_table
 
 PACKAGE = ROOT / "capray"
 READ_FROM = {"H": "History", "V": "Replica versions", "C": "Counters"}
+# The rule of the real database that decides the outcomes of each configuration of members.py.
+REPLACEMENT_RULES = {
+    "etcd": "The member that receives the request must have been connected to every voter for 5 s "
+    "(etcd, mayAddMember, --strict-reconfig-check). No member can be added while a voter is down, "
+    "but an unreachable member can always be removed (mayRemoveMember).",
+    "etcd, unchecked": "A voter counts as soon as its addition is applied, even if it is not running "
+    "(etcd-io/raft, applyConfChange). 2 of 4 voters are running, and the quorum is 3.",
+    "ZooKeeper, reconfig": "ZooKeeper proposes a new configuration only if a quorum of the new "
+    "ensemble is in sync (isQuorumSynced). 2 servers are running, and the quorum is 3 of 4.",
+    "ZooKeeper, restarts": "Each server computes the quorum from its own configuration file "
+    "(ZooKeeper, QuorumMaj). Once the files list 4 servers, 3 must be running, and 2 are running.",
+    "Redis, Sentinels reset": "A primary serves writes on its own. A failover needs a majority of "
+    "all Sentinels that were ever seen, and SENTINEL RESET makes them forget the failed ones.",
+    "Redis, not reset": "The new Sentinel has not seen the failed ones, so only it can win a "
+    "failover, and chance decides whether it asks for votes first.",
+    "PostgreSQL, Patroni": "The new server's host runs no etcd, so 2 of the original 3 etcd members "
+    "must be running.",
+    "PostgreSQL, repmgr": "A primary serves writes on its own. Its successor must see more than half "
+    "of the registered standbys, including failed ones (repmgr, do_election).",
+    "Cassandra, QUORUM": "A joining node raises the acknowledgements that a write needs from two to "
+    "three (Cassandra, blockForWrite). Its bootstrap fails while a replica is down "
+    "(consistent.rangemovement), and the ring counts it as joining for five more minutes.",
+}
 
 
 def tabulate_metrics(heading: str) -> str:
@@ -79,21 +100,8 @@ def tabulate_policies() -> str:
 
 def tabulate_replacement_orders() -> str:
     """Tabulate the stored outcomes of both orders of replacing one of three servers."""
-    answers = read_study_results(ROOT / "results" / "ci-members").answers
-    of_three = [one for one in answers if (one["servers"], one["dead"]) == (3, 1)]
-    found = []
-    for label, group in group_by(of_three, lambda one: one["store"]).items():
-        by_order = {one["order"]: one for one in group}
-        if label.startswith(("etcd", "ZooKeeper", "Cassandra")):
-            added, removed = by_order[ADD], by_order[REMOVE]
-            found.append(
-                (
-                    label,
-                    format_case_cell(added),
-                    format_case_cell(removed),
-                    added["rule"],
-                )
-            )
+    outcomes = load_script("members").table(Results(ROOT / "results" / "ci-members"))
+    found = [(*row, REPLACEMENT_RULES[row[0]]) for row in outcomes.rows()]
     return markdown_table(("Configuration", "Add first", "Remove first", "Reason"), found)
 
 

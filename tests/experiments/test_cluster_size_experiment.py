@@ -6,11 +6,9 @@ from pathlib import Path
 from statistics import mean
 
 import pytest
-from msgspec.structs import replace
+from generators.script_figures import REPLICAS_NEEDED, closed_form, size_curves
 
 import capray
-from capray.addons.builtin_studies.cluster_size.report import EVERY_HOST
-from capray.addons.builtin_studies.cluster_size.scenarios import is_comparable
 from capray.addons.real_servers.comparison import ComparedMetric, compared_metric_as_json
 from capray.addons.validation.differential.partition_sides import (
     COLUMNS,
@@ -18,10 +16,9 @@ from capray.addons.validation.differential.partition_sides import (
     with_groups_of,
 )
 from capray.addons.validation.differential.predictions import read_judged_schedules
-from capray.ray_actors.engines.engine import Engine, EngineConfig
-from capray.ray_actors.jobs.trial_jobs import Job
+from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.record.stored_records import load_record
-from capray.sweep.grid import build_trial_scenario, coordinates, points
+from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.results import Results
 from capray.sweep.running.trial_replay import scenario_of_row
 
@@ -42,11 +39,11 @@ def run_trial(name: str, fault: str, nodes: int, seed: int = 0) -> capray.Record
     return capray.simulate(build_trial_scenario(SWEEP, point, seed), seed)
 
 
-@pytest.mark.parametrize(("name", "needed"), SCRIPT["REPLICAS_NEEDED"].items())
+@pytest.mark.parametrize(("name", "needed"), REPLICAS_NEEDED.items())
 def test_cassandras_writes_are_within_three_points_of_the_closed_form(name, needed):
     rows = [capray.measure(run_trial(name, "RANDOM", 30, seed)) for seed in range(24)]
-    for side in SCRIPT["SIDES"]:
-        expected = pytest.approx(SCRIPT["REPORT"].closed_form(side, 30, needed), abs=0.03)
+    for side in ("majority", "minority"):
+        expected = pytest.approx(closed_form(side, 30, needed), abs=0.03)
         assert mean(row[f"availability_during_{side}"] for row in rows) == expected
 
 
@@ -70,20 +67,13 @@ def test_zookeepers_slope_comes_from_observers_that_return_one_init_limit_after_
     assert delays_us == pytest.approx([20e6] * 4, abs=1e6)
 
 
-def test_the_first_seed_of_every_point_up_to_99_nodes_is_chosen_for_the_actors():
-    jobs = [Job(0, build_trial_scenario(SWEEP, point, 0), 0) for point in points(SWEEP)]
-    engine = Engine(EngineConfig(on_actors=SCRIPT["STUDY"].on_actors))
-    chosen = engine.choose_jobs_to_repeat_on_actors(jobs, 0)
-    assert chosen == [job for job in jobs if job.scenario.nodes <= 99]
-
-
 def test_the_script_runs_its_small_sweep_and_plots_every_database(monkeypatch, tmp_path, capsys):
     options = ["--scale", "ci", "--engine", "local", "--out", str(tmp_path)]
     monkeypatch.setattr(sys, "argv", [PATH, *options])
     runpy.run_path(PATH, run_name="__main__")
     page = (tmp_path / "plot.html").read_text(encoding="utf-8")
-    assert len(capray.Results(tmp_path).frame()) == len(points(SCRIPT["build_sweep"](True)))
-    assert [name for name in (*SCRIPT["DEPLOYMENTS"], "Closed form") if name not in page] == []
+    assert len(capray.Results(tmp_path).frame()) == len(points(SCRIPT["build_scaled_sweep"]("ci")))
+    assert [name for name in SCRIPT["DEPLOYMENTS"] if name.split()[0] not in page] == []
     assert "too small to tell" in capsys.readouterr().out
 
 
@@ -94,7 +84,7 @@ def test_the_stored_real_trials_are_those_of_the_script_and_each_has_its_markers
     planned = {(it.variant.label, it.nodes) for it in points(SCRIPT["build_real_sweep"]())}
     rows = list(REAL.ordered())
     assert {(row["label"], row["nodes"]) for row in rows} == planned
-    curves = SCRIPT["REPORT"].size_curves(Results(REAL.path.parents[1] / "cluster-size"))
+    curves = size_curves(Results(REAL.path.parents[1] / "cluster-size"))
     drawn = [
         (marker.trials[0]["record"], panel.metric.column, marker.estimate.mean)
         for panels in curves.panels
@@ -103,32 +93,6 @@ def test_the_stored_real_trials_are_those_of_the_script_and_each_has_its_markers
         for marker in markers
     ]
     assert sorted(drawn) == sorted((row["record"], it, row[it]) for row in rows for it in COLUMNS)
-
-
-@pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
-@pytest.mark.parametrize(
-    ("base", "settings"),
-    [
-        ({}, {}),
-        ({"link": {"floor_us": 150_000}}, {}),
-        ({"disk": "disk"}, {}),
-        ({"workload": {"read_share": 0.5}}, {}),
-        ({}, {"read_mode": "sync"}),
-    ],
-)
-def test_real_trials_are_drawn_only_beside_the_shipped_scenarios(base, settings):
-    real = next(row for row in REAL.rows() if row["policy"] == "zookeeper")
-    variants = [
-        replace(it, base=it.base | base, settings=it.settings | settings)
-        for it in SWEEP.variants
-        if it.label == real["label"]
-    ]
-    grids = [
-        replace(it, labels=(real["label"],)) for it in SWEEP.grids if real["label"] in it.labels
-    ]
-    sweep = replace(SWEEP, variants=variants, grids=grids)
-    rows = [coordinates(sweep, it, build_trial_scenario(sweep, it, 5), 5) for it in points(sweep)]
-    assert is_comparable(real, rows) is not bool(base or settings)
 
 
 def test_the_stored_comparison_has_each_sides_successful_writes_in_the_real_history():
@@ -177,15 +141,15 @@ def test_a_real_trial_agrees_only_if_both_sides_do_on_an_idle_machine(is_outside
 
 
 def test_the_closed_form_is_a_dotted_line_in_each_of_cassandras_panels():
-    svg = SCRIPT["REPORT"].draw_plot(Results(REAL.path.parents[1] / "cluster-size"))
+    svg = draw_curves_svg(size_curves(Results(REAL.path.parents[1] / "cluster-size")))
     assert svg.count('stroke-dasharray="2 3"') == 1 + 4  # The legend has the first.
 
 
 def test_the_main_lines_of_the_sql_databases_are_flat_without_a_zone():
-    curves = SCRIPT["REPORT"].size_curves(Results(REAL.path.parents[1] / "cluster-size"))
+    curves = size_curves(Results(REAL.path.parents[1] / "cluster-size"))
     for majority, _ in curves.panels[:2]:
         main, every_host = (
             [point.estimate.mean for point in majority.points[SCRIPT["ZONE"] + suffix]]
-            for suffix in ("", EVERY_HOST)
+            for suffix in ("", SCRIPT["ALL_HOSTS"])
         )
         assert max(main) - min(main) < 0.08 and every_host[-1] < 0.05 < main[-1]

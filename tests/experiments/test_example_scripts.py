@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from generators.experiments_index import TO_COPY
+from support.script_runs import plan
 
 import capray
 from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
@@ -22,7 +23,7 @@ EXPERIMENTS = Path(__file__).parents[2] / "experiments"
 # For each script, how its answer begins at the small scale.
 EXAMPLES = {
     "by_partition_duration": "Of 6 databases in partitions of up to 20 s, 5 gave up availability,",
-    "cassandra_repair": "Replicas converged in 2 of 2 trials with hints and read repair, and in 0 of",
+    "cassandra_repair": "Within 30 s of the heal, replicas converged in 2 of 2 trials with",
     "timeout_vs_failover": "A failover took ",
 }
 # For each script, the start of a line that defines a configuration, and a part of its label.
@@ -151,15 +152,17 @@ def test_a_plain_script_has_the_engine_options_and_keeps_its_directory(monkeypat
         )
 
     monkeypatch.setattr(execute_sweep, "sweep_and_report", describe)
-    with pytest.raises(SystemExit, match="results/cassandra-repair 7 2 spread"):
-        run_script(monkeypatch, "cassandra_repair", "--seeds=7", "--fleets=2", "--placement=spread")
+    with pytest.raises(SystemExit, match="results/timeout-vs-failover 7 2 spread"):
+        run_script(
+            monkeypatch, "timeout_vs_failover", "--seeds=7", "--fleets=2", "--placement=spread"
+        )
     with pytest.raises(SystemExit, match="^2$"):
-        run_script(monkeypatch, "cassandra_repair", "--scale=full")
+        run_script(monkeypatch, "timeout_vs_failover", "--scale=full")
 
 
 def test_cassandra_replicas_converge_with_hinted_handoff_but_not_without_any_repair():
     script = runpy.run_path(str(EXPERIMENTS / "cassandra_repair.py"))
-    sweep = script["build_sweep"](False)
+    sweep = plan("cassandra_repair")
     converged = {}
     for point in points(sweep):
         if point.duration == "5s" and point.variant.label in ("Hints only", "Neither"):

@@ -22,16 +22,12 @@ BOUND = re.compile(
 NO_OUTAGE = "No write failed, and a finite request rate cannot prove that an outage is zero."
 NO_REPAIR = "Without hints or anti-entropy, nothing repairs a key unless a read does."
 MEASURED = "The trial ends when the real run did, before Kafka moves its leaders back."
-NO_QUORUM = "A row that has lost two of its three replicas never gets a quorum again."
 KAFKA_LOG = "Kafka's logs are not checked for linearizability, however long a trial lasts."
 # The keys are a script or a directory of results/, and the words of a bound or a metric with them.
 REASONS = {
     ("cassandra_repair", "beyond the trial"): NO_REPAIR,
-    ("repair_ablation", "over"): NO_REPAIR,
     ("kafka_cuts", "at least"): MEASURED,
     ("planned_restarts", "or less"): NO_OUTAGE,
-    ("ci-members", "outcome: at most"): NO_OUTAGE,
-    ("ci-members", "outcome: never ended"): NO_QUORUM,
     ("main-experiment", "not be fully checked"): KAFKA_LOG,
 }
 

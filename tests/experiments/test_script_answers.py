@@ -1,11 +1,14 @@
 """Each script's answer for its stored trials, and for trials under which that answer would be false."""
 
+import json
 from functools import cache
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 
 import polars as pl
 import pytest
+from support.script_runs import plan
 
 import capray
 from capray.reports.pages.sweep_page import summarize_default_partition
@@ -43,10 +46,21 @@ def as_results(trials, manifest):
 def answer(name, trials=None):
     """Return a script's answer for these trials, or by default for its stored trials."""
     manifest = capray.Results(RESULTS / STORED[name]).manifest()
-    script = load_script(name)
-    return getattr(script, "REPORT", script).answer(
+    return load_script(name).answer(
         as_results(stored(name) if trials is None else trials, manifest)
     )
+
+
+def answer_after(name, change=dict, keep=bool):
+    """Return a script's answer for the stored rows that `keep` accepts, each with its `change`."""
+    results = capray.Results(RESULTS / STORED[name])
+    lines = [json.dumps(row | change(row)) + "\n" for row in results.rows() if keep(row)]
+    with TemporaryDirectory() as folder:
+        manifest = json.loads(results.manifest_path.read_text("utf-8")) | {"trials": len(lines)}
+        Path(folder, "manifest.json").write_text(json.dumps(manifest), "utf-8")
+        Path(folder, "trials.jsonl").write_text("".join(lines), "utf-8")
+        script, changed = load_script(name), capray.Results(folder)
+        return f"{script.answer(changed)} {script.table(changed)}"
 
 
 @pytest.mark.parametrize("directory", ["ci-textbook", "ci-cap-tradeoff", "ci-partition-sweep"])
@@ -93,31 +107,30 @@ def test_trials_without_a_successful_write_rule_out_no_loss():
     no_write = trials.with_columns(availability_write=0.0)
     assert "may have lost" not in answer("by_partition_duration", trials)
     assert "may have lost" in answer("by_partition_duration", no_write)
-    no_write = stored("loss_probability").with_columns(availability_write=0.0, lost_writes=0)
-    assert "lost no" not in answer("loss_probability", no_write)
-    no_write = stored("planned_restarts").with_columns(availability_write=0.0, lost_writes=0)
-    assert "lost no" not in answer("planned_restarts", no_write)
+    no_write = {"availability_write": 0.0, "lost_writes": 0, "lost_a_write": None}
+    assert "no loss" not in answer_after("loss_probability", lambda _: no_write)
+    assert "lost no" not in answer_after("planned_restarts", lambda _: no_write)
 
 
 def test_cassandra_converges_with_repair():
-    counts = "12 of 12 trials with hints and read repair, and in 0 of 12 trials with neither."
-    assert counts in answer("cassandra_repair")
+    text = answer("cassandra_repair")
+    assert 'in 12 of 12 trials with "Hints and read repair" or "Hints only"' in text
+    assert 'in 0 of 12 trials with "Neither"' in text
 
 
 def test_trials_that_did_not_converge_say_for_how_long_they_ran():
     trials = stored("cassandra_repair").filter(label="Hints only").with_columns(convergence_us=None)
     assert "in an unknown number of 12 trials" in answer("cassandra_repair", trials)
     assert answer("cassandra_repair", trials.with_columns(convergence_censored=True)) == (
-        "Replicas converged in 0 of 12 trials with hints only. "
-        "The clients kept reading at QUORUM for 60 s after the heal."
+        'Within 60 s of the heal, replicas converged in 0 of 12 trials with "Hints only".'
     )
 
 
 def test_cassandras_replicas_and_writes_follow_the_axes():
-    sweep = load_script("cassandra_repair").build_sweep(True, nodes=(4, 7), durations=("1500ms",))
+    sweep = plan("cassandra_repair", "--scale ci --nodes 4,7 --durations 1500ms")
     for point in points(sweep):
         scenario = build_trial_scenario(sweep, point, 0)
-        assert len(scenario.placement("k0")) == point.nodes
+        assert len(scenario.for_seed(0).placement("k0")) == point.nodes
         assert {it.node for it in scenario.requests} == set(range(point.nodes))
         assert 3_400_000 < max(it.at_us for it in scenario.requests) < 3_500_000
 
@@ -149,67 +162,84 @@ def test_a_failover_is_divided_by_the_timeout_that_patroni_has_raised():
 
 
 def test_more_nodes_do_not_help():
-    text = answer("by_cluster_size")
+    text = answer_after("by_cluster_size")
     assert text.startswith("No, ")
-    assert "They hurt it in 3 of 6 configurations. ZooKeeper (3 voters) suffered most" in text
-    assert "from 77% to 33% if the leader's zone was isolated, and from 77% to 11% if" in text
+    assert 'With "ZooKeeper, 3 voters: Leader\'s third", its successful writes fell most' in text
 
 
 def test_the_answer_changes_if_more_nodes_help():
-    trials = stored("by_cluster_size").with_columns(nodes=1000 - pl.col("nodes"))
-    assert answer("by_cluster_size", trials).startswith("Yes, ")
+    def invert(row):
+        return {"availability_during_majority": 1 - row["availability_during_majority"]}
+
+    assert answer_after("by_cluster_size", invert).startswith("Yes, ")
 
 
-def test_one_seed_one_size_or_a_few_writes_give_no_verdict_on_the_size():
-    trials = stored("by_cluster_size")
-    few_writes = trials.with_columns(operations_during=12)
-    for small in (trials.filter(seed=0), trials.filter(nodes=9), few_writes):
-        assert answer("by_cluster_size", small).startswith("This run is too small to tell")
+@pytest.mark.parametrize(
+    "selection",
+    [
+        {"keep": lambda row: row["seed"] == 0},
+        {"keep": lambda row: row["nodes"] == 9},
+        {"change": lambda _: {"operations_during": 12}},
+    ],
+)
+def test_one_seed_one_size_or_a_few_writes_give_no_verdict_on_the_size(selection):
+    assert answer_after("by_cluster_size", **selection).startswith("This run is too small to tell")
 
 
-def unsettle(trials, policy):
-    """Return the trials as if those of one policy had ended while they could still lose writes."""
-    is_own = pl.col("policy") == policy
-    reason = pl.when(is_own).then(pl.lit("node 0 was starting"))
-    return trials.with_columns(unsettled=reason, unsettled_loss=is_own)
+def unsettle(policy):
+    """Return the change by which the trials of one policy ended while they could still lose writes."""
+
+    def change(row):
+        doubt = {"unsettled": "node 0 was starting", "unsettled_loss": True}
+        return (
+            doubt | {"lost_a_write": bool(row["lost_writes"]) or None}
+            if row["policy"] == policy
+            else {}
+        )
+
+    return change
 
 
 def test_a_first_loss_is_an_upper_bound_if_shorter_trials_had_not_settled():
-    text = answer("loss_probability", unsettle(stored("loss_probability"), "patroni"))
-    assert "lasted 7 s for Kafka acks=1, 10 s for MongoDB w:1, " in text
-    assert "23 s or less for PostgreSQL (Patroni async) and 27 s for Redis Sentinel." in text
+    text = answer_after("loss_probability", unsettle("patroni"))
+    assert " s for MongoDB w:1; 15 s for MySQL semisync" in text
+    assert " s or less for PostgreSQL, Patroni async" in text
 
 
 def test_only_settled_trials_are_said_to_have_lost_no_write():
-    trials = unsettle(stored("loss_probability").filter(lost_writes=0), "kafka")
-    text = answer("loss_probability", trials)
-    assert "It is unknown whether Kafka acks=1 loses writes" in text
-    assert "(promoted after 15 s) lost no acknowledged write in partitions of up to 14 s." in text
+    text = answer_after("loss_probability", unsettle("kafka"), lambda row: not row["lost_writes"])
+    assert text.startswith("These trials found no lost write.")
+    assert text.count("'unknown'") == 1
+    assert text.count("'no loss'") == 4
 
 
-def test_up_to_is_the_longest_outage_and_only_a_database_that_stands_out_is_named():
-    kills = stored("planned_restarts").filter(pl.col("label").str.ends_with("Kill the leader"))
-    longest_s = kills["write_outage_us"].max() / 1e6
-    text = answer("planned_restarts")
-    assert f"Killing the leader paused writes for up to {longest_s:.0f} s." in text
-    assert " s in Redis and up to 1.7 s in the other databases." in text
+def test_redis_has_the_longest_planned_outage_and_the_only_loss():
+    text = answer_after("planned_restarts")
+    assert " s in Redis, followed by 1.6 s in " in text
     assert "lost acknowledged writes in Redis." in text
 
 
 def test_planned_restarts_rule_out_a_loss_only_in_settled_trials():
-    trials = stored("planned_restarts").filter(policy="etcd")
-    unsettled = trials.with_columns(unsettled=pl.lit("node 0 was starting"), unsettled_loss=True)
-    assert "lost no acknowledged write in 64 trials" in answer("planned_restarts", trials)
-    assert answer("planned_restarts", unsettled).endswith("etcd could not rule out a loss.")
+    def is_etcd(row):
+        return row["policy"] == "etcd"
+
+    assert "lost no acknowledged write" in answer_after("planned_restarts", keep=is_etcd)
+    text = answer_after("planned_restarts", unsettle("etcd"), is_etcd)
+    assert "etcd could not rule out a loss." in text
 
 
 def test_the_sensitivity_names_the_largest_change():
-    conclusion, availability, *_ = answer("sensitivity").splitlines()
-    assert conclusion.startswith('The results depend most on "Clients reach all", which had')
+    availability, *_ = answer_after("sensitivity").splitlines()
     assert availability.startswith('Availability for all clients changed most with "Clients reach')
     assert availability.endswith("from 59% to >99% for MongoDB w:1.")
 
 
 def test_the_sensitivity_names_no_change_of_a_constant_metric():
-    trials = stored("sensitivity").filter(policy="etcd")
-    assert "Lost writes did not change in these trials." in answer("sensitivity", trials)
+    text = answer_after("sensitivity", keep=lambda row: row["policy"] == "etcd")
+    assert "Lost writes did not change in these trials." in text
+
+
+def test_the_sensitivity_compares_no_bounds():
+    text = answer_after("sensitivity", unsettle("redis"), lambda row: row["policy"] == "redis")
+    assert "Lost writes changed" not in text
+    assert "without two exact values" in text

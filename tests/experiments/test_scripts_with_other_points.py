@@ -37,25 +37,19 @@ def test_the_table_by_duration_has_every_duration_and_both_halves_of_an_even_spl
 
 def test_the_table_by_size_has_every_point(run):
     text, script = run("by_cluster_size", "--scale ci --nodes 3,6,9 --policy mysql")
-    headings, _, *rows = script["REPORT"].table(script["results"])
-    assert headings[1:] == ["3 nodes", "6 nodes", "9 nodes"]
-    assert 3 * len(rows) == len(script["results"].rows()) == text.count("%")
+    table = script["table"](script["results"])
+    assert table.columns[2:] == ["3 nodes", "6 nodes", "9 nodes"]
+    assert 3 * len(table) == len(script["results"].rows()) == text.count("%")
 
 
-def test_the_script_by_size_shows_an_even_split_and_describes_only_what_ran(run):
+def test_the_script_by_size_shows_an_even_split(run, tmp_path):
     text, script = run("by_cluster_size", "--scale ci --nodes 4 --policy cassandra")
-    even = script["results"].frame().filter(condition_split="2|2")
-    assert f"{percent(even['availability_during'].min())} in an even split" in text
-    curves = script["REPORT"].size_curves(script["results"])
-    plotted = [
-        it.estimate.mean
-        for *_, last in curves.panels
-        for line in last.points.values()
-        for it in line
-    ]
-    assert plotted == pytest.approx(even["availability_during"].to_list(), abs=0.001)
-    assert "MySQL" not in curves.caption
-    assert "confidence" not in curves.caption
+    trials = script["results"].frame()
+    assert text.startswith("An even split has no majority")
+    plotted = csv.DictReader((tmp_path / "plot.csv").read_text().splitlines())
+    assert sorted(float(it["mean"]) for it in plotted) == pytest.approx(
+        sorted(trials["availability_during"]), abs=0.001
+    )
 
 
 @pytest.mark.parametrize(

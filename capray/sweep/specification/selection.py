@@ -62,11 +62,25 @@ def select_configurations(
 ) -> Sweep:
     """Return the sweep with only the configurations that `words` name.
 
-    Without words, the sweep is returned unchanged. Raises InputError if a word names no
-    configuration that has trials.
+    A script that receives the option `--policy` as a parameter calls this function to apply it.
 
-    `on_request` holds optional configurations that are not yet in the sweep, in named groups. A
-    word can add one of them by naming it, or a whole group by the group's name.
+    Args:
+        sweep: The sweep with all configurations.
+        words: Labels, display names, policies, or the classes `ca`, `cp` and `ap`. Without words,
+            the sweep is returned unchanged.
+        on_request: Optional configurations that are not yet in the sweep, in named groups. A word
+            can add one of them by naming it, or a whole group by the group's name.
+
+    Returns:
+        A copy of the sweep without the other configurations and their grids.
+
+    Raises:
+        InputError: A word names no configuration that has trials.
+
+    Example:
+        >>> sweep = Sweep(variants=["etcd", "redis"], nodes=[3], durations=["5s"])
+        >>> [variant.label for variant in select_configurations(sweep, ["redis"]).variants]
+        ['redis']
     """
     groups = {name.lower(): group for name, group in on_request.items()}
     further = {

@@ -46,7 +46,7 @@ from capray.sweep.specification.study_registry import (
     import_study_module,
 )
 from capray.sweep.study_framework.scripts import name_of_study
-from capray.sweep.study_framework.study import Study
+from capray.sweep.study_framework.study import ScriptTable, Study
 
 FIXED_BY_ANSWER = ("grid", "partition")  # A script with an answer of its own refuses these options.
 
@@ -56,7 +56,7 @@ def run_sweep_script(
     description: str | None = None,
     *,
     answer: Callable[[Results], str] | None = None,
-    table: Callable[[Results], Sequence[Sequence[str]]] | None = None,
+    table: Callable[[Results], ScriptTable] | None = None,
 ) -> Results:
     """Parse the command line of an experiment script, run its sweep, and return the results.
 
@@ -87,8 +87,9 @@ def run_sweep_script(
         answer: A function that answers the script's question from the results, in plain text. The
             answer opens the output and the report, and capray adds the trials' anomalies. The
             general summary is then printed only with `--all`, or if the answer is empty.
-        table: A function that returns a table to show below the answer, as rows of text. The first
-            row holds the headings. By default, the table of all points follows the answer.
+        table: A function that returns a table to show below the answer, as a Polars data frame or
+            as rows of text, of which the first holds the headings. By default, the table of all
+            points follows the answer.
 
     Returns:
         The finished results, which are in results/NAME unless `--out` names another directory. If

@@ -3,7 +3,7 @@
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from capray.commands.support.sweeps.sweep_changes import has_only_topology
 from capray.commands.support.sweeps.sweep_options import (
@@ -16,6 +16,9 @@ from capray.errors import refusing_options
 from capray.sweep.grid import Sweep
 from capray.sweep.results import Results
 from capray.user_files.private_inputs import script_options_as_inputs
+
+if TYPE_CHECKING:
+    from capray.sweep.study_framework.study import ScriptTable
 
 
 class ScriptOptions(NamedTuple):
@@ -73,7 +76,7 @@ class SweepRequest(NamedTuple):
     has_own_report: bool = False
     plots: bool = False
     answer: Callable[[Results], str] | None = None
-    table: Callable[[Results], Sequence[Sequence[str]]] | None = None
+    table: Callable[[Results], ScriptTable] | None = None
     before: Callable[[], None] = lambda: None
     after: Callable[[], None] = lambda: None
 
