@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from capray.addons.play.animation.verdict import NO_REQUESTS_YET
+from capray.addons.play.animation.verdict import BOTH_TOLD
 from capray.addons.play.site.incidents import file_of, incidents
 from capray.addons.play.site.mitigations import (
     SEEDS,
@@ -84,8 +84,7 @@ def _run(tried: Mitigation, at_us: int, lengths: Sequence[int]) -> MitigationRes
         came=describe_watched_outcome(tried.watch, narrated, seen),
         outcome=describe_in_standard_terms(tried.watch, narrated, seen),
         anomaly=request.wrong if request else "",
-        wrong=narrated.wrong
-        or ("both were told yes" if NO_REQUESTS_YET in narrated.verdict else ""),
+        wrong=narrated.wrong or ("both were told yes" if BOTH_TOLD in narrated.verdict else ""),
         outages=[_cut(setup, at_us, length) for length in lengths],
         leads=leads,
         again_us=_new_leader(setup, at_us) if lengths and leads else None,

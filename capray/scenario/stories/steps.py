@@ -215,7 +215,7 @@ def read_step(line: str, now_us: int = 0) -> Step:
     at_us = duration_us(match["at"], "step") + (now_us if match["later"] else 0)
     expect = ""
     if do in ASKS:
-        rest, _, expect = (part.strip() for part in rest.partition(", expect "))
+        rest, _, expect = (part.strip() for part in _split_expectation(rest))
     rest, options = _split_options(rest) if syntax else (rest, ())
     lasts = _LASTS.fullmatch(rest) if syntax else None
     parts = re.fullmatch(_pattern(do, syntax), lasts["rest"] if lasts else rest)
@@ -257,9 +257,17 @@ def _split_options(words: str) -> tuple[str, tuple[tuple[str, str], ...]]:
     return (words[: match.start()] + words[match.end() :]).strip(), pairs
 
 
+def _split_expectation(words: str) -> tuple[str, str, str]:
+    """Partition a request's words at the first `, expect ` that is outside quotation marks."""
+    for match in re.finditer(f"{_TEXT}|(?P<comma>, expect )", words):
+        if match["comma"]:
+            return words[: match.start()], match["comma"], words[match.end() :]
+    return words, "", ""
+
+
 def _somewhere(words: str) -> str:
     """Add `at any` to a named client's action if the action names no server."""
-    does, comma, expected = words.partition(", expect ")
+    does, comma, expected = _split_expectation(words)
     what, place, level = re.fullmatch(r"(.*?)( at \S+)?( with [A-Za-z_]+)?", does).groups("")  # type: ignore[union-attr]
     return f"{what}{place or f' at {ANY}'}{level}{comma}{expected}"
 

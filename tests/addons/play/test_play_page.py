@@ -3,14 +3,17 @@ keyboard, on a phone."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import combinations
 from pathlib import Path
 from random import Random
 from threading import Thread
 
 import pytest
 from generators.chromium import CHROMIUM, Browser, open_browser
+from msgspec.structs import replace
 from support.player_view import SHOWN_CLUSTER, SHOWN_WORDS, draw_random_step
 
+import capray
 from capray.addons.play.animation.player_session import PlayerSession
 from capray.addons.play.animation.select_compared_policies import (
     build_session_from_dict,
@@ -18,6 +21,7 @@ from capray.addons.play.animation.select_compared_policies import (
 )
 from capray.addons.play.player_page import render_player_page
 from capray.addons.play.server import Server
+from capray.record.record import Operation
 
 pytestmark = [
     pytest.mark.extended,
@@ -26,6 +30,7 @@ pytestmark = [
 NODE = "document.querySelectorAll('.ring')[{}].querySelector('[data-node=\"{}\"]')"
 STRICT, EAGER = "Cassandra, 2 machines must agree", "Cassandra, one machine may answer"
 SAID = "return document.querySelector('#said').textContent"
+ONE_TRUTH = "document.querySelector('.figures div:last-child dd').textContent"
 LINES = "return page.shown.scenes.map((scene) => scene.words)"
 
 # Lists the visible controls whose centre is off the screen or belongs to another element. A menu or
@@ -51,8 +56,8 @@ def browser() -> Iterator[Browser]:
 
 
 @contextmanager
-def serving(session: PlayerSession) -> Iterator[Server]:
-    with Server(session) as one:
+def serving(session: PlayerSession, port: int = 0) -> Iterator[Server]:
+    with Server(session, port) as one:
         thread = Thread(target=one.serve_forever, kwargs={"poll_interval": 0.02})
         thread.start()
         try:
@@ -70,8 +75,19 @@ def server() -> Iterator[Server]:
 
 @pytest.fixture(autouse=True)
 def _wide_and_blank(browser: Browser) -> None:
-    browser.open("about:blank")  # Opening the same address again would keep a test's steps.
+    forget_steps(browser)
     browser.size(1400, 900)
+
+
+def forget_steps(browser: Browser) -> None:
+    """Leave the page, so that the same address opens without the steps that were taken."""
+    browser.js("if (globalThis.page) { page.memory.keep(null); page.memory.keep = () => {}; }")
+    browser.open("about:blank")
+
+
+def tap(browser: Browser, x: float, y: float) -> None:
+    browser.cdp("Input.dispatchTouchEvent", type="touchStart", touchPoints=[{"x": x, "y": y}])
+    browser.cdp("Input.dispatchTouchEvent", type="touchEnd", touchPoints=[])
 
 
 def click(browser: Browser, element: str) -> None:
@@ -231,7 +247,7 @@ def test_each_lesson_step_shows_its_explanation_and_its_time(
     one = "return [...document.querySelectorAll('.figures div:last-child dd')].map((d) => d.textContent)"
     assert browser.js(one) == ["yes", "no why?"]
     browser.js("page.previous()")
-    assert browser.js(one) == ["yes", "nobody has asked yet"]
+    assert browser.js(one) == ["yes", "yes, so far"]
     assert browser.js("return document.querySelector('#now').textContent") == "32.0 s"
 
 
@@ -324,7 +340,7 @@ def test_node_tooltip_explains_its_role_and_the_leader_has_a_star(
     assert browser.js(stars) == ["hidden", "hidden", "visible"]
     says = "return {}.querySelector('title').textContent"
     assert browser.js(says.format(NODE.format(0, 2))) == (
-        "C: holds free, leader (all writes go through it)"
+        "C: holds nothing, leader (all writes go through it)"
     )
     mark = "document.querySelectorAll('#marks i')[2]"
     assert browser.js(f"return {mark}.title") == "30.0 s write seat = ann at A"
@@ -396,6 +412,8 @@ def test_keyboard_can_issue_a_write_and_rewind_the_animation(
     browser.press("Enter", "Escape", " ", " ")
     click(browser, NODE.format(0, 0))
     button(browser, "Read")
+    button(browser, "Discard them")
+    browser.js("return page.turn")
     settled(browser, 1)
     assert browser.js(LINES) == ["read seat at A"] and came(browser) == ["✓ nothing"] * 2
     assert not browser.errors()
@@ -458,7 +476,7 @@ def test_a_saved_page_plays_without_a_server(browser: Browser, tmp_path: Path) -
     assert not browser.errors()
 
 
-def test_discarded_write_is_reported_as_inconsistent_even_without_a_stale_read(
+def test_discarded_write_is_reported_even_if_the_history_is_linearizable(
     browser: Browser, tmp_path: Path
 ) -> None:
     """Even where no client's answer proves it: here A's reader is refused."""
@@ -472,7 +490,7 @@ def test_discarded_write_is_reported_as_inconsistent_even_without_a_stale_read(
     browser.js("page.go(64000000)")
     moral = browser.js("return document.querySelector('.moral').textContent")
     assert "bob is the newer note, so it replaces ann." in moral
-    assert moral.endswith("Not everybody was served, and people were not told one truth.")
+    assert moral.endswith("People were told one truth so far, but 1 write was lost.")
 
 
 def test_page_explains_that_a_timed_out_write_took_effect(browser: Browser, tmp_path: Path) -> None:
@@ -734,6 +752,161 @@ def test_digits_that_are_no_plain_number_are_written_as_text(
     assert browser.js("return page.shown.stores[0].animation.asked[0].value") == value
     note = browser.js("return document.querySelector('#note').textContent")
     assert note.startswith("Your step replaces the rest of the story.")
+
+
+def draw_random_story(random: Random) -> list[str]:
+    """Return steps on two keys, some of which begin before the previous request has ended."""
+    steps, at_ms, is_cut = [], 1000, False
+    for number in range(24):
+        node, key = random.choice("ABC"), random.choice("xxy")
+        write, read = f"write {key} = v{number} at {node}", f"read {key} at {node}"
+        words = random.choice([write, write, read, read, read, ""])
+        if not words:
+            words, is_cut = "heal" if is_cut else f"partition {node}|rest", not is_cut
+        at_ms += random.choice([1, 300, 1100, 1100, 4000])
+        steps.append(f"{at_ms}ms {words}")
+    return steps
+
+
+def is_violated_at(history: list[Operation], at_us: int) -> bool:
+    """Return whether `capray.check` rejects the history that an observer had at `at_us`."""
+    known = [
+        op
+        if op.complete is not None and op.complete <= at_us
+        else replace(op, type="info", complete=None, result=None)
+        for op in history
+        if op.invoke <= at_us
+    ]
+    return bool(known) and capray.check(known).status == "invalid"
+
+
+@pytest.mark.parametrize(
+    ("policy", "settings", "must_violate"),
+    [
+        ("cassandra", {}, True),
+        ("cassandra", {"write_consistency": "QUORUM"}, True),
+        ("redis", {"down_after": "1s"}, True),
+        ("zookeeper", {}, True),
+        ("mongodb", {}, False),
+        ("dynamo", {}, False),
+        ("etcd", {}, False),
+    ],
+)
+def test_page_says_no_exactly_when_the_checker_does(
+    browser: Browser, tmp_path: Path, policy: str, settings: dict[str, str], must_violate: bool
+) -> None:
+    random, answers = Random(1), set()
+    for number in range(6):
+        raw = {"policy": policy, "nodes": 3, "settings": settings}
+        session = build_session_from_dict({**raw, "steps": draw_random_story(random)})
+        shown, file = session.show(), tmp_path / f"{number}.html"
+        file.write_text(render_player_page(shown), encoding="utf-8")
+        open_player(browser, file.as_uri())
+        history = session.recorders[0].trial.build_record(shown.until).history
+        ends = [op.complete for op in history if op.complete is not None]
+        times = sorted({*ends, *(end - 1 for end in ends), shown.until})
+        says_no = browser.js(
+            f"return {times}.map((at) => {{ page.go(at); return /^no\\b/.test({ONE_TRUTH}); }})"
+        )
+        assert dict(zip(times, says_no)) == {at: is_violated_at(history, at) for at in times}
+        answers |= set(says_no)
+    assert answers >= {False, must_violate}
+
+
+@pytest.mark.parametrize(("policy", "is_promised"), [("etcd", True), ("mongodb", False)])
+def test_only_a_linearizable_database_pays_the_price_of_one_truth(
+    browser: Browser, policy: str, is_promised: bool
+) -> None:
+    with serving(build_session_from_file(None, [policy], [], {"nodes": 5})) as server:
+        open_player(browser, server.url)
+        act(browser, "partition E|rest", "write x = ann at E")
+        assert browser.js(SAID).startswith(("No answer at E.", "Turned away at E."))
+        assert ("the price of one truth" in browser.js(SAID)) == is_promised
+        assert browser.js(f"return {ONE_TRUTH}") == ("yes" if is_promised else "yes, so far")
+
+
+def test_nodes_hold_nothing_before_the_first_write(browser: Browser, server: Server) -> None:
+    open_player(browser, server.url)
+    values = "return [...document.querySelectorAll('.node .value')].map((it) => it.textContent)"
+    assert browser.js(values) == ["\N{EN DASH}"] * 6
+
+
+@pytest.mark.parametrize("nodes", [2, 3, 4, 5])
+def test_tap_on_the_middle_of_a_link_cuts_that_link_on_a_phone(
+    browser: Browser, nodes: int
+) -> None:
+    """The two diagonals of a square have the same middle, so a tap there must cut neither."""
+    browser.size(390, 844)
+    with serving(build_session_from_file(None, ["abd"], [], {"nodes": nodes})) as server:
+        open_player(browser, server.url)
+        steps = []
+        for a, b in combinations(range(nodes), 2):
+            link = f"document.querySelector('[data-link=\"{a},{b}\"]')"
+            is_diagonal = nodes == 4 and b - a == 2
+            if is_diagonal:
+                tap(browser, *browser.middle(link))
+                browser.until("return document.querySelector('#note').textContent")
+                browser.js("page.note('')")
+                assert browser.js(LINES) == steps
+            for does in ("partition", "heal"):
+                x, y = browser.middle(link)
+                if is_diagonal:
+                    end_x, end_y = browser.middle(NODE.format(0, a))
+                    x, y = x + (end_x - x) / 4, y + (end_y - y) / 4
+                tap(browser, x, y)
+                steps.append(f"{does} {'ABCDEFG'[a]}-{'ABCDEFG'[b]}")
+                settled(browser, len(steps))
+                assert browser.js(LINES) == steps
+    assert not browser.errors()
+
+
+def test_step_in_the_past_discards_later_steps_only_after_a_question(
+    browser: Browser, server: Server
+) -> None:
+    open_player(browser, server.url)
+    mine = ["write seat = cleo at A", "read seat at B"]
+    act(browser, *mine)
+    browser.js("page.go(page.shown.scenes[1].at - 1000)")
+    for answer, steps in (("Keep my steps", mine), ("Discard them", [mine[0], "read seat at C"])):
+        click(browser, NODE.format(0, 2))
+        button(browser, "Read")
+        browser.until("return document.querySelector('#discarding').open")
+        button(browser, answer)
+        browser.js("return page.turn")
+        assert browser.js(LINES) == steps
+
+
+def test_double_tap_on_the_menu_does_not_turn_time_back(browser: Browser, server: Server) -> None:
+    browser.size(390, 844)
+    open_player(browser, server.url)
+    act(browser, "write seat = cleo at A")
+    before = browser.js("return page.at")
+    x, y = browser.middle("document.querySelector('#line')")
+    click(browser, NODE.format(0, 0))
+    browser.js("[...document.querySelectorAll('.three button')][1].click()")
+    assert browser.js(f"return document.elementFromPoint({x}, {y}).id") != "line"
+    settled(browser, 2)
+    assert browser.js("return page.at") > before
+
+
+def test_steps_and_key_survive_a_reload_while_the_server_is_down(browser: Browser) -> None:
+    mine = ["write x = 1 at A", "write y = 2 at B"]
+    with serving(build_session_from_file(None, ["abd"], [], {"nodes": 2})) as server:
+        open_player(browser, server.url)
+        act(browser, *mine)
+        browser.js("const menu = document.querySelector('#key'); menu.value = 'x';"
+                   "menu.dispatchEvent(new Event('change'))")  # fmt: skip
+    browser.js("return page.act('read x at A')")
+    note = browser.js("return document.querySelector('#note').textContent")
+    assert note.endswith(f"--port {server.server_port}")
+    browser.until("return !page.keeping")
+    browser.cdp("Page.reload")
+    browser.until("return location.protocol !== 'http:'")
+    with serving(server.session, server.server_port):
+        browser.cdp("Page.reload")
+        reloaded(browser)
+        assert browser.js(LINES) == mine
+        assert browser.js("return page.key") == "x"
 
 
 def test_steps_are_not_recalled_for_another_cluster_at_the_same_address(browser: Browser) -> None:

@@ -5,7 +5,7 @@ operations instead of totals. An operation is identified by its index in the his
 linearizability violation, the module also computes what a linearizable store could have returned.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
@@ -33,7 +33,14 @@ from capray.measures.inputs.phases import FaultTimeline, intended_start_us
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.story_expectations import READS
 from capray.record.lasting_writes import record_without_lasting_ttls
-from capray.record.operation_kinds import EXPIRING, LOCKS, OPERATION_KINDS, TRANSACTIONS, UNWRITTEN
+from capray.record.operation_kinds import (
+    COUNTS,
+    EXPIRING,
+    LOCKS,
+    OPERATION_KINDS,
+    TRANSACTIONS,
+    UNWRITTEN,
+)
 from capray.record.record import Operation, Record
 from capray.scenario.stories.story import Story
 
@@ -98,9 +105,9 @@ class TrialAnomalies(NamedTuple):
 def find_trial_anomalies(record: Record, story: Story | None = None) -> TrialAnomalies:
     """Find the stale reads, lost writes and linearizability violations of a trial.
 
-    The linearizability check leaves out lock operations, and keys that can hold a value that nobody
-    wrote, such as a total or a value that has expired. `story` tells the requests of its steps from
-    those of its background workload. Without it, every request counts as a step.
+    The linearizability check leaves out locks, transactions and keys whose values expire. `story`
+    tells the requests of its steps from those of its background workload. Without it, every request
+    counts as a step.
     """
     record = record_without_lasting_ttls(record)
     scripted = _find_scripted_requests(record, story)
@@ -130,8 +137,17 @@ def find_trial_anomalies(record: Record, story: Story | None = None) -> TrialAno
     doubtful = register_data.undone_deletes.undecided + register_data.doubtful_removals
     unchecked |= {str(registers.history[i].key) for i in doubtful}
     unread = {id(op) for op in lost_updates(whole)} if record.visitors else set()
+    judged = _check_linearizability(registers, register_data, places)
+    # The checker stops at the first invalid key, whose violation need not be the earliest.
+    keys = {op.key for op in record.history if op.f in COUNTS}
+    if (
+        judged.broken
+        and register_data.logs is None
+        and not has_commuting_updates(register_data.keys)
+    ):
+        keys |= {op.key for op in registers.history}
     return TrialAnomalies(
-        judged=_check_linearizability(registers, register_data, places),
+        judged=_with_earliest_violation(judged, record, keys),
         sides=sides,
         stale=frozenset(stale),
         lost=lost_writes(record, lost, scripted),
@@ -179,6 +195,24 @@ def _check_linearizability(
         broken=None if broken is None else _reindex_violation(broken, places),
         keepers=replicas_by_key(seen),
     )
+
+
+def _with_earliest_violation(
+    judged: LinearizabilityResult, record: Record, keys: Collection[str | None]
+) -> LinearizabilityResult:
+    """Check each of `keys` on its own, and return `judged` with the earliest violation of all."""
+    places_by_key: dict[str | None, list[int]] = {}
+    for i, operation in enumerate(record.history):
+        if operation.key in keys and operation.f not in LOCKS:
+            places_by_key.setdefault(operation.key, []).append(i)
+    for places in places_by_key.values():
+        part = replace(record, history=[record.history[i] for i in places])
+        is_counter = any(operation.f in COUNTS for operation in part.history)
+        broken = _violation_from_evidence(part, _check_registers(part).evidence, is_counter)
+        if broken and (judged.broken is None or broken.at < judged.broken.at):
+            broken = _reindex_violation(broken, places)
+            judged = replace(judged, linearizable="invalid", broken=broken)
+    return judged
 
 
 def _find_sibling_reads(history: Sequence[Operation]) -> frozenset[int]:

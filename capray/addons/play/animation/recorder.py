@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import astuple
 
+from capray.addons.guarantees.promised import promises_linearizability
 from capray.addons.play.animation.anomalies import LinearizabilityResult, find_trial_anomalies
 from capray.addons.play.animation.bank_accounts import (
     ROWS,
@@ -329,7 +330,9 @@ class AnimationRecorder:
             ],
             faults=record.faults,
             judged=findings.judged,
-            verdict=verdict_of(whole, findings, self.names, gone),
+            verdict=verdict_of(
+                whole, findings, self.names, gone, promises_linearizability(self.scenario)
+            ),
             people=people,
         )
         return add_transactions_to_animation(animation, self.story, self.scenario, record)

@@ -1,10 +1,11 @@
 """Summarize in plain words whether the database in a story stayed consistent.
 
-The verdict answers the question "One truth told?", which is the beginners' wording for consistency
-(linearizability). If the story has only lock operations, the question is "One at a time?". The
-verdict names the worst anomaly or, if there was none, the price or the limit of that result, such
-as failed requests. The story tables and the player show this verdict, and the terminal rewords it
-in standard terms.
+The verdict answers the question "One truth told?", which is the beginners' wording for
+linearizability. If the story has only lock operations, the question is "One at a time?". The answer
+is no exactly if a checker finds a violation. The verdict also names the worst anomaly that the
+metrics found, because a write can be lost before any response shows it. If there was no anomaly, it
+names the price or the limit of that result, such as failed requests. The story tables and the player
+show this verdict, and the terminal rewords it in standard terms.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -31,10 +32,10 @@ from capray.record.operation_kinds import LOCKS
 from capray.record.record import Operation, Record
 
 FEW = 60  # A story with more requests than this is summarized with totals and percentages.
-YES, NO, OPEN = "yes", "no", "open"
+YES, HARMED, NO, OPEN = "yes", "harmed", "no", "open"
 TRUTH, IN_TURN = "One truth told?", "One at a time?"
-NO_REQUESTS_YET = "Nobody has asked yet"
-
+BOTH_TOLD = "were both told yes"
+CONTRADICTION = "some answers contradicted one another"
 HARMLESS_ANOMALY = "The transactions were not serializable, but the stored data is correct."
 
 
@@ -43,26 +44,29 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
 
     Attributes:
         question: The question that the verdict answers, such as "One truth told?".
-        truth: YES, NO, or OPEN if the history does not decide the question.
+        truth: NO if a checker found a violation. Otherwise HARMED if the data was damaged all the
+            same, OPEN if the checker could not decide, and else YES.
+        wrong: The worst anomaly, such as "1 write was lost", or "" if there is none.
         answer: The answer in a few words.
         reach: A sentence that qualifies the answer, or "".
         moral: The conclusion as a text that stands alone.
         figure: (time, short answer, truth) for each change of the answer during the animation.
         rivals: The history indexes of each pair of acknowledged writes that conflict.
+        is_contested: Whether the story has no anomaly, but ends before a read shows which of two
+            conflicting writes survives.
+        is_promised: Whether the configuration promises linearizability under the story's faults.
     """
 
     question: str
     truth: str
+    wrong: str
     answer: str
     reach: str
     moral: str
     figure: list[tuple[int, str, str]]
     rivals: list[tuple[int, int]]
-
-    @property
-    def wrong(self) -> str:
-        """The anomaly that the answer names, such as "1 write was lost", or "" if there is none."""
-        return self.answer.partition(": ")[2]
+    is_contested: bool
+    is_promised: bool
 
     @property
     def line(self) -> str:
@@ -70,75 +74,83 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.question} {self.answer}{f'. {self.reach}' if self.reach else ''}"
 
 
-class ConsistencyViolation(NamedTuple):
-    """An anomaly that is visible from time `at` on. `short` is its text in the player's running
-    indicator, and `description` is its text in the final answer.
+class Anomaly(NamedTuple):
+    """An anomaly that is visible from time `at` on.
+
+    `description` is its text in the final answer. `damage` is its text in the player's running
+    answer, and is "" if the anomaly concerns only a response and leaves the data intact.
     """
 
     at: int
-    short: str
     description: str
+    damage: str = ""
 
 
 class WriteConflict(NamedTuple):
-    """Two conflicting writes that had both been acknowledged at time `at`. `until` is the time at
-    which a read showed the winner, or None if no read did.
-    """
+    """Two acknowledged writes that conflict. `is_decided` says whether a read showed the winner."""
 
-    at: int
-    until: int | None
     writes: tuple[int, int]
+    is_decided: bool
     description: str
 
 
 def verdict_of(
-    whole: Record, found: TrialAnomalies, names: Sequence[str], gone: Mapping[int, int] = {}
+    whole: Record,
+    found: TrialAnomalies,
+    names: Sequence[str],
+    gone: Mapping[int, int] = {},
+    is_promised: bool = False,
 ) -> Verdict:
     """Return the verdict on the consistency of the trial `whole`.
 
     `found` has the anomalies of the history without lock notifications. `gone` maps the index of
-    each lost write in that history to the time at which the write was lost.
+    each lost write in that history to the time at which the write was lost. `is_promised` is as in
+    `Verdict`.
     """
     record = record_without_lasting_ttls(without_lock_notifications(whole))
-    faults, doubts = (
-        [*_shared_locks(whole), *_find_violations(record, found, gone)],
-        list(_find_write_conflicts(record, found.scripted)),
-    )
-    faults[:0] = [
-        ConsistencyViolation(harm.at_us, "no", harm.description)
-        for harm in find_bank_anomalies(record)
+    shared_locks = list(_shared_locks(whole))
+    anomalies = [
+        *(Anomaly(it.at_us, it.description, "wrong data") for it in find_bank_anomalies(record)),
+        *shared_locks,
+        *_find_anomalies(record, found, gone),
     ]
-    anomaly = [] if faults else _serialization_anomaly(record)
-    if any(op.value["do"] == "check" for op in anomaly):
+    cycle = [] if anomalies else _transactions_that_violate(record, "serializable")
+    if any(op.value["do"] == "check" for op in cycle):
         description = "a reader saw a state that no serial order of the transactions gives"
-        faults.append(
-            ConsistencyViolation(max(op.complete or 0 for op in anomaly), "no", description)
-        )
-    undecided = [doubt for doubt in doubts if doubt.until is None]
+        anomalies.append(Anomaly(max(op.complete or 0 for op in cycle), description))
+    wrong = anomalies[0].description if anomalies else ""
+    damages = [anomaly for anomaly in anomalies if anomaly.damage]
+    violated_at = _first_violation_us(record, found, shared_locks)
+    conflicts = list(_find_write_conflicts(record, found.scripted))
+    undecided = [] if wrong else [it.description for it in conflicts if not it.is_decided]
     unserved = _describe_failed_requests(record)
-    if faults:
-        truth, reach = NO, ""
-        answer = f"No: {faults[0].description}"
+    is_unknown = found.judged.linearizable == "unknown" or bool(found.unchecked_keys)
+    if violated_at is not None:
+        truth, answer = NO, f"No: {wrong or CONTRADICTION}"
+        reach = HARMLESS_ANOMALY if cycle and not wrong else ""
+    elif is_unknown:
+        truth, reach = OPEN, f"{wrong[0].upper()}{wrong[1:]}." if wrong else unserved
+        answer = "Nobody can say"
+        if found.judged.linearizable != "unknown":
+            answer = f"Not checked for {name_unchecked_keys(found)}"
+    elif damages:
+        truth, answer, reach = HARMED, f"So far, but {damages[0].description}", ""
     elif undecided:
-        truth, answer, reach = OPEN, NO_REQUESTS_YET, undecided[0].description
-    elif found.judged.linearizable == "unknown":
-        truth, answer, reach = OPEN, "Nobody can say", ""
-    elif found.unchecked_keys:
-        truth, answer, reach = OPEN, f"Not checked for {name_unchecked_keys(found)}", unserved
+        truth, answer, reach = YES, "So far", undecided[0]
     else:
         truth, answer, reach = YES, "Yes", unserved or _explain_untested_partition(record, names)
-        if anomaly:
-            reach = f"{HARMLESS_ANOMALY} {reach}".strip()
-    is_unknown = found.judged.linearizable == "unknown" or bool(found.unchecked_keys)
     only_locks = bool(record.history) and all(op.f in LOCKS for op in record.history)
     return Verdict(
         question=IN_TURN if only_locks else TRUTH,
         truth=truth,
+        wrong=wrong,
         answer=answer,
         reach=reach,
-        moral=_moral(truth, answer, reach, not unserved, only_locks),
-        figure=_running_verdict(faults, doubts, is_unknown),
-        rivals=[doubt.writes for doubt in doubts],
+        moral=_moral(truth, answer, reach, not unserved, only_locks, is_promised),
+        figure=_running_verdict(violated_at, damages, is_unknown, is_promised),
+        rivals=[conflict.writes for conflict in conflicts],
+        is_contested=bool(undecided),
+        is_promised=is_promised,
     )
 
 
@@ -148,52 +160,62 @@ def name_unchecked_keys(found: TrialAnomalies) -> str:
     return join_names(keys) if len(keys) <= 3 else f"{len(keys):,} keys"
 
 
-def _serialization_anomaly(record: Record) -> list[Operation]:
-    """Return the transactions that prove a history not serializable, or [] if there is no proof."""
+def _first_violation_us(
+    record: Record, found: TrialAnomalies, shared_locks: Sequence[Anomaly]
+) -> int | None:
+    """Return the time from which the checkers call the history not linearizable, or None.
+
+    Keys, locks and transactions each have a checker. For transactions, the level that corresponds
+    to linearizability is strict serializability.
+    """
+    times = [anomaly.at for anomaly in shared_locks]
+    if found.judged.linearizable == "invalid":
+        times.append(found.judged.broken.at if found.judged.broken else record.end)
+    if proof := _transactions_that_violate(record, "strict-serializable"):
+        times.append(max(op.complete or op.invoke for op in proof))
+    return min(times, default=None)
+
+
+def _transactions_that_violate(record: Record, level: str) -> list[Operation]:
+    """Return the transactions that prove a violation of an isolation level, or [] for no proof."""
     attempts = transaction_attempts(record.history)
     if not attempts:
         return []
-    evidence = check(attempts, "serializable").evidence
+    evidence = check(attempts, level).evidence
     return [attempts[i] for i in evidence.operations] if evidence else []
 
 
-def _shared_locks(record: Record) -> Iterator[ConsistencyViolation]:
+def _shared_locks(record: Record) -> Iterator[Anomaly]:
     by_lock = find_lock_holds(record.history, record.end)
     pairs = [(lock, *pair) for lock, held in by_lock.items() for pair in overlapping_holds(held)]
     if pairs:
         together = format_duration(sum(us for *_, us in pairs))
         since, lock = min((later.since, lock) for lock, _, later, _ in pairs)
-        yield ConsistencyViolation(since, f"no: two had {lock}", f"two had the lock for {together}")
+        yield Anomaly(since, f"two had the lock for {together}", f"two had {lock}")
 
 
-def _find_violations(
-    record: Record, anomalies: TrialAnomalies, gone: Mapping[int, int]
-) -> Iterator[ConsistencyViolation]:
-    """Yield the trial's consistency violations, with the most severe kind first.
+def _find_anomalies(
+    record: Record, found: TrialAnomalies, gone: Mapping[int, int]
+) -> Iterator[Anomaly]:
+    """Yield the anomalies of a trial's keys, with the most severe kind first.
 
-    Each time at which writes were lost gives one violation with their count so far, latest first.
+    Each time at which writes were lost gives one anomaly with their count so far, latest first.
     """
-    broken = anomalies.judged.broken
-    losses = sorted(gone.get(i, record.end) for i in anomalies.lost)
+    losses = sorted(gone.get(i, record.end) for i in found.lost)
     lost_by = {at: count for count, at in enumerate(losses, 1)}
     for at, count in reversed(lost_by.items()):
-        description = f"{_format_count(count, 'write')} {LOST}"
-        yield ConsistencyViolation(at, f"no: {count} lost", description)
-    if anomalies.unread:
-        description = f"{_format_count(len(anomalies.unread), 'update')} lost to others"
-        yield ConsistencyViolation(_first_answer(record, anomalies.unread), "no", description)
-    if anomalies.stale:
-        description = f"{_format_count(len(anomalies.stale), 'read')} out of date"
-        yield ConsistencyViolation(_first_answer(record, anomalies.stale), "no", description)
-    if anomalies.versions:
+        yield Anomaly(at, f"{_format_count(count, 'write')} {LOST}", f"{count} lost")
+    if found.unread:
+        description = f"{_format_count(len(found.unread), 'update')} lost to others"
+        yield Anomaly(_first_answer(record, found.unread), description, "a lost update")
+    if found.stale:
+        description = f"{_format_count(len(found.stale), 'read')} out of date"
+        yield Anomaly(_first_answer(record, found.stale), description)
+    if found.versions:
         description = "two versions, and both were kept"
-        yield ConsistencyViolation(
-            _first_answer(record, anomalies.versions), "no: two versions", description
-        )
-    if anomalies.judged.linearizable == "invalid":
-        yield ConsistencyViolation(
-            broken.at if broken else record.end, "no", "some answers contradicted one another"
-        )
+        yield Anomaly(_first_answer(record, found.versions), description, "two versions")
+    if found.judged.linearizable == "invalid":
+        yield Anomaly(record.end, CONTRADICTION)
 
 
 def _format_count(count: int, what: str) -> str:
@@ -206,46 +228,42 @@ def _first_answer(record: Record, positions: frozenset[int]) -> int:
 
 
 def _find_write_conflicts(record: Record, scripted: frozenset[int]) -> Iterator[WriteConflict]:
-    """Yield each pair of conflicting acknowledged writes, with the first later read that shows the
-    winner. A read during the same network partition does not count.
+    """Yield each pair of conflicting acknowledged writes. A read during the same network partition
+    does not show the winner.
     """
     for first, second in find_conflicting_writes(record, scripted):
         earlier, later = record.history[first], record.history[second]
         cut = partition_active_at(record, later.invoke)
-        reads = (
-            op.complete
-            for op in record.history[second:]
-            if (op.f, op.key, op.type) == ("read", later.key, "ok")
+        is_decided = any(
+            (op.f, op.key, op.type) == ("read", later.key, "ok")
             and (cut is None or cut is not partition_active_at(record, op.invoke))
+            for op in record.history[second:]
         )
-        description = f"The writes of {earlier.value} and {later.value} were both told yes."
-        yield WriteConflict(
-            later.complete or later.invoke, next(reads, None), (first, second), description
-        )
+        description = f"The writes of {earlier.value} and {later.value} {BOTH_TOLD}."
+        yield WriteConflict((first, second), is_decided, description)
 
 
 def _running_verdict(
-    faults: Sequence[ConsistencyViolation], doubts: Sequence[WriteConflict], unknown: bool
+    violated_at: int | None, damages: Sequence[Anomaly], is_unknown: bool, is_promised: bool
 ) -> list[tuple[int, str, str]]:
-    """Return a tuple for each time at which the player's running consistency verdict changes.
+    """Return (time, short text, truth) for each time at which the player's running answer changes.
 
-    A tuple holds the time, a short text for the player and the status. The status is NO from the
-    first violation on. Until then it is YES, or OPEN while no read has shown the winner of two
-    conflicting writes. If the linearizability check was undecided (`unknown`) and the trial has no
-    violation, the status is always OPEN.
+    The truth is NO from the time `violated_at` on. The text also names the worst of the `damages`
+    so far. If the checker could not decide (`is_unknown`), the answer is never yes.
     """
 
     def so_far(at: int) -> tuple[str, str]:
-        if known := next((event for event in faults if event.at <= at), None):
-            return known.short, NO
-        if any(event.at <= at and (event.until is None or at < event.until) for event in doubts):
-            return NO_REQUESTS_YET.lower(), OPEN
-        return ("not known", OPEN) if unknown and not faults else ("yes", YES)
+        damage = next((anomaly.damage for anomaly in damages if anomaly.at <= at), "")
+        if violated_at is not None and violated_at <= at:
+            return f"no: {damage}" if damage else "no", NO
+        if is_unknown:
+            return f"not known, {damage}" if damage else "not known", OPEN
+        if damage:
+            return f"so far, but {damage}", HARMED
+        return "yes" if is_promised else "yes, so far", YES
 
-    turns = {0, *(event.at for event in faults)}
-    turns |= {at for event in doubts for at in (event.at, event.until or 0)}
     figure: list[tuple[int, str, str]] = []
-    for at in sorted(turns):
+    for at in sorted({0, violated_at or 0, *(anomaly.at for anomaly in damages)}):
         if not figure or figure[-1][1:] != so_far(at):
             figure.append((at, *so_far(at)))
     return figure
@@ -308,7 +326,11 @@ def _explain_untested_partition(record: Record, names: Sequence[str]) -> str:
     return "Some links between the sides still worked." if cuts else ""
 
 
-def _moral(truth: str, answer: str, reach: str, served: bool, locks: bool) -> str:
+def _moral(
+    truth: str, answer: str, reach: str, served: bool, locks: bool, is_promised: bool
+) -> str:
+    if truth == HARMED:
+        return f"People were told one truth {answer[0].lower()}{answer[1:]}."
     if truth == OPEN:
         return f"{reach} {answer}.".strip()
     if truth == NO and locks:
@@ -317,6 +339,7 @@ def _moral(truth: str, answer: str, reach: str, served: bool, locks: bool) -> st
         return "Everybody was served, but people were not told one truth."
     if truth == NO:
         return "Not everybody was served, and people were not told one truth."
+    told = "told one truth" if is_promised else "told one truth this time"
     if served:
-        return f"All who asked were told one truth. {reach}".strip()
-    return "People were told one truth, but not everybody was served."
+        return f"All who asked were {told}. {reach}".strip()
+    return f"People were {told}, but not everybody was served."

@@ -15,7 +15,7 @@ from capray.addons.play.animation.bank_accounts import ROWS, accounts_snapshot_t
 from capray.addons.play.animation.player_session import PlayerData, Scene
 from capray.addons.play.animation.recorder import AnimatedOperation, Animation
 from capray.addons.play.animation.snapshot import LEADS, Instant, has_locks
-from capray.addons.play.animation.verdict import FEW, NO, OPEN
+from capray.addons.play.animation.verdict import FEW, HARMED, NO
 from capray.addons.play.prose.step_text import NETWORK_BREAKS, describe_partition
 from capray.common.theme import join_names, percent
 from capray.measures.story_expectations import READS
@@ -145,7 +145,7 @@ def verdict_cell(animation: Animation) -> EventOutcome:
     return EventOutcome(
         animation.verdict.answer,
         animation.verdict.reach,
-        WRONG if animation.verdict.truth == NO else "",
+        WRONG if animation.verdict.truth in (NO, HARMED) else "",
     )
 
 
@@ -219,7 +219,7 @@ def _operation_outcome(
             return EventOutcome("ok, but lost", "a value is there in the end", WRONG, at)
         if op.lost:
             return EventOutcome("ok, but lost", "nobody can read it in the end", WRONG, at)
-        rivals = animation.verdict.rivals if animation.verdict.truth == OPEN else []
+        rivals = animation.verdict.rivals if animation.verdict.is_contested else []
         if any(animation.asked[second] is op for _, second in rivals):
             return EventOutcome("ok, too", "both were told yes", WRONG, at)
         return EventOutcome("ok", "", OK, at)
@@ -378,7 +378,7 @@ def _leaders_or_lock_holders(animation: Animation, at: int) -> EventOutcome:
     if not names:
         return EventOutcome("nobody has it" if locks else "", at=at)
     both, alone = ("both have it", "has it") if locks else ("both lead", "leads")
-    wrong = len(names) > 1 and animation.verdict.truth == NO
+    wrong = len(names) > 1 and bool(animation.verdict.wrong)
     return EventOutcome(
         f"{join_names(names)} {both if len(names) > 1 else alone}", "", WRONG if wrong else "", at
     )

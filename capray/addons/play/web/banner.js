@@ -36,7 +36,7 @@ function whileCut({animation, decides}, {at, cut, fresh}) {
   }
   const pair = animation.verdict.rivals.findLast(([, second]) => told.includes(animation.asked[second]));
   if (pair) return {bold: `Yes to both ${pair.map((i) => plain(wrote(animation.asked[i]))).join(" and ")}.`, says: "Now heal the network: whose write is gone?", kind: "warn"};
-  if (isLast) return {bold: `${away.timed_out ? "No answer" : "Turned away"} at ${name(away.node ?? small[0])}.`, says: `${decides ? "" : "That is the price of one truth (linearizability). "}Try the other side, let time run, or heal the network.`};
+  if (isLast) return {bold: `${away.timed_out ? "No answer" : "Turned away"} at ${name(away.node ?? small[0])}.`, says: `${animation.verdict.is_promised ? "That is the price of one truth (linearizability). " : ""}Try the other side, let time run, or heal the network.`};
   if (decides === "primary" && small.includes(old)) {
     return {bold: `${name(old)} is cut off, and still leads.`, says: "Let time run: do the others choose a new leader? 10× hurries."};
   }

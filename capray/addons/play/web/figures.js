@@ -10,7 +10,7 @@ const TITLES = [
   ["answered", "Answered", "Of all that was asked since the start, how much was answered (availability); below, what was asked while the network was cut (a network partition), by side"],
   ["stale", "Out of date", "Of all reads answered since the start, how many said what had been overwritten before (stale reads)"],
   ["alike", "Copies alike?", "Whether all machines that are up and keep a copy hold the same at this moment (the replicas have converged)"],
-  ["one", "One truth?", "Whether a single copy could have given all the answers so far (linearizability), and no write that was answered ok is lost. It says nothing of who did not ask"],
+  ["one", "One truth?", "Whether a single copy could have given all the answers so far (linearizability). It says nothing of who did not ask. “So far” means that the database does not promise it, or that a later answer may show the damage"],
 ];
 // The standard term beside each plain title. A phone has room for it only in the tooltip.
 const TERMS = {answered: "availability", stale: "stale reads", alike: "converged", one: "linearizable"};

@@ -6,6 +6,7 @@ import {dealings} from "./money.js";
 import {keysTo} from "./people.js";
 
 const SHORT = 30; // A shorter stroke counts as a click.
+const DOUBLE_TAP_MS = 500;
 const EDGE = 8; // The margin around the menu, in pixels.
 const LOCK = "door", COUNTER = "likes"; // The keys for the menu's locks and increments.
 const KEY = /^[^\s#"=]+$/; // The keys that a step can name.
@@ -76,7 +77,6 @@ export class Hands {
     svg.addEventListener("pointerdown", (event) => {
       if (event.target.closest("[data-node]") || event.button) return;
       svg.setPointerCapture(event.pointerId);
-      const {link} = event.target.dataset;
       const stroke = [place(event)], line = draw("polyline", {class: "cutter"});
       ring.layers.stroke.replaceChildren(line);
       const move = (next) => {
@@ -87,7 +87,7 @@ export class Hands {
       const end = (how) => {
         ended.abort();
         ring.layers.stroke.replaceChildren();
-        if (how.type === "pointerup") this._cut(stroke, ring, link);
+        if (how.type === "pointerup") this._cut(stroke, ring);
       };
       for (const [name, does] of [["pointermove", move], ["pointerup", end], ["pointercancel", end]]) {
         svg.addEventListener(name, does, {signal: ended.signal});
@@ -95,11 +95,13 @@ export class Hands {
     });
   }
 
-  _cut(stroke, ring, link) {
+  _cut(stroke, ring) {
     const far = Math.max(...stroke.map(([x, y]) => Math.hypot(x - stroke[0][0], y - stroke[0][1])));
     const sides = sidesOf(stroke, ring.names.map((_, node) => ring.at(node)));
     if (far < SHORT) {
-      if (link) this.act(this._link(...link.split(",").map(Number)));
+      const links = ring.linksAt(stroke[0]);
+      if (links.length === 1) this.act(this._link(...links[0]));
+      else if (links.length) this.page.note("Links cross here. Choose the link nearer to a machine, or in that machine’s menu");
     } else if (sides.every((side) => side.length)) this.act(`partition ${this._sides(sides)}`);
   }
 
@@ -132,6 +134,7 @@ export class Hands {
     const key = make("input", {value: this.page.key, size: 6, "aria-label": "key", autocomplete: "off"});
     const {levels} = this.page.shown, level = make("select", {"aria-label": "consistency level"},
       make("option", {value: ""}, "as set"), ...levels.map((one) => make("option", {}, one)));
+    const levelMenu = levels.length ? make("label", {}, "with ", level) : "";
     const withLevel = () => (level.value ? ` with ${level.value}` : "");
     const write = make("form", {onsubmit: (event) => {
       event.preventDefault();
@@ -139,7 +142,7 @@ export class Hands {
     }}, key, " = ", value, make("button", {class: "main"}, "Write"));
     const button = this._button.bind(this);
     const {animation} = this.page.shown.stores[0], deals = animation.bank ? dealings(animation, name).map((one) => button(...one)) : undefined;
-    if (PHONE.matches) return this._sheet(node, {name, rest, does, value, key, button, withLevel, deals}, [deals ? "" : write,
+    if (PHONE.matches) return this._sheet(node, {name, rest, does, value, key, button, withLevel, deals}, [deals ? "" : write, levelMenu,
       ...this._more(name, key, value, does),
       up ? button("Crash", `crash-process ${name}`) : button("Restart", `restart ${name}`),
       up && !paused ? button("Pause", `pause ${name}`) : paused ? button("Resume", `resume ${name}`) : "",
@@ -147,7 +150,7 @@ export class Hands {
     this.menu.replaceChildren(
       make("b", {}, `At ${name}`), ...deals ?? [write,
         make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}${withLevel()}`)}, "Read")],
-      levels.length ? make("label", {}, "with ", level) : "",
+      levelMenu,
       ...this._more(name, key, value, does),
       rest.length ? button("Cut off", `partition ${this._sides([[node], rest])}`, "Cut its links to all others") : "",
       up ? button("Crash", `crash-process ${name}`, "It stops, and forgets all that is not on its disk") : button("Restart", `restart ${name}`, "It begins again with what is on its disk"),
@@ -163,6 +166,10 @@ export class Hands {
 
   /** Close the menu, and perform the step `words`. */
   _do(words) {
+    // On a phone, the menu covers the time slider, which the second half of a double tap would hit.
+    const footer = document.querySelector("footer");
+    footer.inert = PHONE.matches;
+    setTimeout(() => { footer.inert = false; }, DOUBLE_TAP_MS);
     this.close();
     this.act(words);
   }
@@ -185,11 +192,11 @@ export class Hands {
   }
 
   /** Show the menu as a bottom sheet for phones, with the rarer actions behind "More". */
-  _sheet(node, {name, rest, does, value, key, button, deals}, others, near) {
+  _sheet(node, {name, rest, does, value, key, button, withLevel, deals}, others, near) {
     const isOff = rest.length > 0 && rest.every((other) => this.page.cutBetween(node, other) !== null);
     this.menu.replaceChildren(make("b", {}, name), make("div", {class: "three"}, ...deals ?? [
-      make("button", {type: "button", onclick: does(() => `write ${key.value} = ${written(String(value.value))} at ${name}`)}, "Write ", make("small", {}, value.value)),
-      make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}`)}, "Read")],
+      make("button", {type: "button", onclick: does(() => `write ${key.value} = ${written(String(value.value))} at ${name}${withLevel()}`)}, "Write ", make("small", {}, value.value)),
+      make("button", {type: "button", onclick: does(() => `read ${key.value} at ${name}${withLevel()}`)}, "Read")],
       rest.length ? isOff ? button("Heal the network", "heal") : button("Cut off", `partition ${this._sides([[node], rest])}`) : ""),
     make("details", {}, make("summary", {}, "More"), ...others));
     this.menu.removeAttribute("style");

@@ -39,14 +39,14 @@ class Page {
     this.memory = /** @type {any} */ (globalThis.frameElement)?.memory ?? new Memory(shown);
     this.recalled = this.memory.recall();
     this._buttons();
-    if (shown.live) this.hands = new Hands(this, (words) => this.act(words));
+    if (shown.live) this.hands = new Hands(this, (words) => this.offer(words));
     this.draw();
     this._inTurn(() => this._resume());
   }
 
   _column(shown, store) {
     const ring = new Ring(shown, store), figures = new Figures((animation) => this.why(animation));
-    const doing = make("ul", {class: "doing"}), moral = make("div", {class: "moral"}), accounts = new Accounts(ring);
+    const doing = make("ul", {class: "doing"}), moral = make("div", {class: "moral"}), accounts = new Accounts();
     $("stores").append(make("section", {class: "store", "aria-label": store.title},
       heading(store), store.animation.bank ? make("div", {class: "bank"}, ring.svg, accounts.element) : ring.svg, moral, doing, figures.element));
     return {ring, people: new People(ring), figures, accounts, doing, moral, said: "", ended: ""};
@@ -78,7 +78,7 @@ class Page {
   }
 
   _describeView() {
-    return {steps: this.hasActed ? linesOf(this.shown) : null, at: Math.floor(this.at), since: this.told ? null : Math.floor(this.since)};
+    return {steps: this.hasActed ? linesOf(this.shown) : null, at: Math.floor(this.at), since: this.told ? null : Math.floor(this.since), key: this.key};
   }
 
   _keepViewSoon() {
@@ -91,16 +91,23 @@ class Page {
   /** Show the view that the page had before a reload, or that came with a link. */
   async _resume() {
     if (!this.recalled) return;
-    const {steps, at, since} = this.recalled, first = this.shown;
+    const {steps, at, since, key} = this.recalled, first = this.shown;
     const isRecorded = !first.live || (!steps && at <= first.until - AHEAD / 2);
     const shown = isRecorded ? first : await this.server.animations(steps ?? linesOf(first), at);
+    if (!shown) return; // The view stays in the memory, so that another reload can show it.
     this.recalled = null;
-    if (!shown) return;
     this.hasActed = steps !== null;
     this.told = since === null && shown.scenes.length > 0;
     this.since = since ?? 0;
     this.load(shown);
     this.go(at);
+    if (shown.keys.includes(key)) this._showKey(key);
+  }
+
+  _showKey(key) {
+    this.key = key;
+    this.load(this.shown);
+    this.draw();
   }
 
   // ---- Playback ---------------------------------------------------------------------------------
@@ -147,8 +154,16 @@ class Page {
    * visitor's steps are discarded. */
   previous() {
     if (this.told) this.go(this._end(this.step - 1));
-    else if (this.hasActed) $("discarding").showModal();
+    else if (this.hasActed) this._askToDiscard("Start over, and discard your steps?", () => this.startOver());
     else this.startOver();
+  }
+
+  /** Stop the time and ask `question`. Call `discard` if the visitor agrees. */
+  _askToDiscard(question, discard) {
+    this.stop();
+    $("discarding").querySelector("h2").textContent = question;
+    $("discard").onclick = discard;
+    $("discarding").showModal();
   }
 
   startOver() {
@@ -227,6 +242,15 @@ class Page {
   }
 
   // ---- User actions -----------------------------------------------------------------------------
+  /** Perform the visitor's step, but ask first if it would discard later steps of the visitor's. */
+  offer(words) {
+    this._inTurn(() => {
+      const later = this.shown.scenes.filter((scene) => scene.at > this.at).length;
+      if (!later || !this.hasActed) return this._act(words);
+      return this._askToDiscard(`Time was turned back. Go on from here, and discard the later steps (${later})?`, () => this.act(words));
+    });
+  }
+
   /** Perform a step at the current time, and discard all later steps. */
   act(words) {
     return this._inTurn(() => this._act(words));
@@ -240,13 +264,15 @@ class Page {
     const scenes = [...kept, {line: `${at}us ${words}`}];
     const shown = await this.server.animations(linesOf({...this.shown, scenes}), at);
     if (!shown) return;
-    if (gone) this.note(this.told ? "Your step replaces the rest of the story. “Start over” brings it back" : `What you did later (${gone}) is gone: time was turned back`);
+    if (gone && !this.hasActed) this.note("Your step replaces the rest of the story. “Start over” brings it back");
+    this.recalled = null;
     this.since = this.told ? at : Math.min(this.since, at);
     this.told = false;
     this.hasActed = true;
     this.load(shown);
     this.at = this.furthest = at;
     this.play(Infinity);
+    this.memory.keep(this.view);
   }
 
   /** Leave the author's story and hand control to the visitor. */
@@ -258,7 +284,7 @@ class Page {
   }
 
   heal() {
-    if (this.shown.live && this.isCut()) this.act("heal");
+    if (this.shown.live && this.isCut()) this.offer("heal");
   }
 
   /** The node names of the database that has the most nodes. */
@@ -309,7 +335,6 @@ class Page {
   _buttons() {
     const clicks = {next: () => this.next(), previous: () => this.previous(), run: () => this.toggle(),
       back: () => this.jumpToEvent(-1), on: () => this.jumpToEvent(1), fast: () => this.hurry(), heal: () => this.heal(), more: () => this._more(),
-      discard: () => this.startOver(),
       "save-story": () => this.server.saveStory(this.shown, this.at),
       keep: () => this.server.savePage(this.shown, this.at), "save-page": () => this.server.savePage(this.shown, this.at)};
     for (const [id, does] of Object.entries(clicks)) $(id).addEventListener("click", does);
@@ -317,6 +342,7 @@ class Page {
       if (isForPage(event) && this.press(event.key)) event.preventDefault();
     });
     document.addEventListener("click", (event) => this._tap(event));
+    $("note").addEventListener("click", () => this.note(""));
     $("line").addEventListener("input", () => this.go(Number($("line").value)));
     // The slider's own step is one microsecond, so that it can show every instant.
     $("line").addEventListener("keydown", (event) => {
@@ -324,7 +350,7 @@ class Page {
       event.preventDefault();
       this.go(this.at + SLIDER_KEYS[event.key]);
     });
-    $("key").addEventListener("change", () => { this.key = $("key").value; this.load(this.shown); this.draw(); });
+    $("key").addEventListener("change", () => this._showKey($("key").value));
   }
 
   /** Toggle the controls for speed, time and saving, which are hidden on phones. */
@@ -352,7 +378,7 @@ class Page {
     this.furthest = Math.max(this.furthest, this.at);
     this.columns.forEach((column, i) => {
       const {animation} = this.shown.stores[i];
-      column.ring.show(this.at, before, this._opensWithValue() ? this._end(0) : this.at);
+      column.ring.show(this.at, before);
       column.people.show(this.at);
       column.accounts.show(animation, this.at);
       column.figures.show(this.at);
@@ -369,12 +395,6 @@ class Page {
     $("stores").classList.toggle("cut", this.isCut());
     this._line();
     this._keepViewSoon();
-  }
-
-  /** Return whether the story has not started yet and begins with a write, whose value is then
-   * shown as the initial state. */
-  _opensWithValue() {
-    return this.told && this.step < 0 && this.shown.scenes[0].do === "write";
   }
 
   /** When another step begins, switch to the key that it uses. */

@@ -1,11 +1,10 @@
 // Shows the bank accounts of a story with transactions as the primary sees them: each balance, a
 // padlock with the holder's name on each locked row, and the sum.
 
-import {WIDTH, draw, newest} from "./ring.js";
+import {draw, newest} from "./ring.js";
 import {make} from "./figures.js";
 
 const PADLOCK = "M4 8V5a4 4 0 0 1 8 0v3M2.5 8h11v7h-11z";
-const ABOVE = 3.2; // This many clients fit above a node in the row layout.
 const PAID = 30; // The amount of a payment from the menu.
 
 /** Return the primary's snapshot of the accounts at time `at`.
@@ -35,14 +34,8 @@ export function dealings({bank, people}, server) {
 }
 
 export class Accounts {
-  /** Shrink the drawing of a cluster with one or two nodes, to make room for the accounts.
-   * @param {import("./ring.js").Ring} ring */
-  constructor(ring) {
+  constructor() {
     this.element = make("div", {class: "accounts"});
-    if (!ring.animation.bank) return;
-    // All clients are drawn at the same node.
-    if (ring.row) ring.large = Math.min(ring.large, ABOVE / ring.animation.people.length);
-    if (!ring.row && ring.count < 3) ring.svg.setAttribute("viewBox", `0 115 ${ring.count > 1 ? WIDTH : 300} 250`);
   }
 
   /** @param {import("./types.js").Animation} animation @param {number} at */

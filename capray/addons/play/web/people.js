@@ -2,10 +2,9 @@
 // walks over when it switches servers. A key icon marks a client that believes it holds a lock.
 
 import {blocker} from "./money.js";
-import {HEIGHT, PHONE, WIDTH, clientBox, draw, fillBox, newest} from "./ring.js";
+import {WIDTH, clientBox, draw, fillBox, newest} from "./ring.js";
 
 const LINE = 21; // The height of each line of text above a client's box.
-const LARGER = 1.5; // The scale of a client in the ring layout on a phone.
 const MOST_ASKING = 3; // The menu offers a lock to at most this many clients.
 const APART = 8; // The gap between two clients at the same node.
 
@@ -96,7 +95,7 @@ export class People {
       places.set(node, [...(places.get(node) ?? []), [person.name, high]]);
     }
     const stacks = [...places].map(([node, those]) => this._stack(node, those));
-    if (!this.ring.row) for (const left of [true, false]) apart(stacks.filter(({x}) => x < WIDTH / 2 === left));
+    for (const left of [true, false]) apart(stacks.filter(({x}) => x < WIDTH / 2 === left), this.ring);
     for (const {x, y, those} of stacks) this._place(x, y, those);
   }
 
@@ -107,30 +106,24 @@ export class People {
     const both = together.some(({names}) => names.includes(name));
     const ill = outages.find(([since, until]) => since <= at && (until === null || at < until));
     drawn.ails.textContent = ill ? ` ${ill[2]}` : "";
-    const isSmall = PHONE.matches && !this.ring.row, [scale, more] = isSmall ? [LARGER, 14] : [1, 0], line = LINE * scale;
-    drawn.lock.textContent = `${both ? (more ? "both:" : "both hold") : more ? "" : "holds"} ${locks.join(", ")}`.trim();
+    const verb = this.ring.svg.classList.contains("narrow") ? (both ? "both:" : "") : both ? "both hold" : "holds";
+    drawn.lock.textContent = `${verb} ${locks.join(", ")}`.trim();
     drawn.who.setAttribute("class", ill ? "who ill" : "who");
-    drawn.who.setAttribute("transform", `scale(${scale})`);
     drawn.holds.setAttribute("class", both ? "holds both" : "holds");
     drawn.holds.setAttribute("visibility", locks.length ? "visible" : "hidden");
-    drawn.holds.setAttribute("transform", `translate(0 ${line}) scale(${scale})`);
+    drawn.holds.setAttribute("transform", `translate(0 ${LINE})`);
     fillBox(drawn.box, op, at, op?.at < this.ring.newestAt);
-    const top = line * (locks.length ? 2 : 1) + more / 2;
+    const top = LINE * (locks.length ? 2 : 1) + 2;
     drawn.box.group.setAttribute("transform", `translate(0 ${top})`);
-    return top + (op ? Number(drawn.box.box.getAttribute("height")) + more / 2 : 0);
+    return top + (op ? Number(drawn.box.box.getAttribute("height")) : 0);
   }
 
   /** Return the position of the stack of clients at `node`, which is null for clients without a
    * server. */
   _stack(node, those) {
-    const high = those.reduce((sum, [, its]) => sum + its + APART, -APART);
-    const {row, large} = this.ring;
-    if (row) {
-      const [x, low] = node === null ? [0, 0] : this.ring.beside(node);
-      return {x, y: Math.max(0, low - high * large), high, those};
-    }
-    const [x, middle] = node === null ? [-10, HEIGHT] : this.ring.beside(node);
-    return {x, y: Math.max(0, middle - high / 2), high, those};
+    const {ring} = this, high = ring.large * those.reduce((sum, [, its]) => sum + its + APART, -APART);
+    const [x, middle] = node === null ? [ring.beside(0)[0], ring.bottom] : ring.beside(node);
+    return {x, y: middle - high / 2, high, those};
   }
 
   _place(x, y, those) {
@@ -143,14 +136,14 @@ export class People {
 }
 
 /** Move overlapping stacks of clients apart: first downwards, then up from the lower edge. */
-function apart(stacks) {
+function apart(stacks, {top, bottom}) {
   stacks.sort((one, other) => one.y + one.high / 2 - other.y - other.high / 2);
-  let free = 0;
+  let free = top;
   for (const stack of stacks) {
     stack.y = Math.max(free, stack.y);
     free = stack.y + stack.high + APART;
   }
-  let end = HEIGHT;
+  let end = bottom;
   for (const stack of stacks.reverse()) {
     stack.y = Math.min(stack.y, end - stack.high);
     end = stack.y - APART;

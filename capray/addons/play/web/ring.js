@@ -1,12 +1,13 @@
-// Draws one database as SVG: its nodes in a ring (or a row on narrow screens), its links, the
-// messages in flight and the clients' results. It also has the helpers that describe operations.
+// Draws one database as SVG: its nodes in a ring, its links, the messages in flight and the clients'
+// results. It also has the helpers that describe operations.
 
 const SVG = "http://www.w3.org/2000/svg";
 export const WIDTH = 760, HEIGHT = 480;
 export const PHONE = matchMedia("(max-width: 760px)");
-// In a column narrower than NARROW pixels, a small cluster is drawn as a row. The limit is
-// MOST_IN_ROW nodes for a story, and MOST_TO_CUT nodes for a cluster without steps.
-const NARROW = 470, MOST_IN_ROW = 5, MOST_TO_CUT = 3, END = 118, PARTED = 0.4;
+const NARROW = 470; // In a column of fewer pixels than this, the ring has larger and fewer texts.
+const MARGIN = 36; // The room around the nodes, for the outlines of a network partition's sides.
+const REACH = 24; // A tap this far from a link still means that link.
+const TIE = 3; // A tap whose distances from two links differ by less than this means both.
 // The names that have their own colours in theme.toml. Other values take the unused colours.
 const PEOPLE = ["free", "ann", "bob", "cleo", "dan", "eve"];
 // Maps a node's role in the protocol to its label and its explanation.
@@ -19,6 +20,7 @@ const ROLES = {
 };
 export const BOX = 132; // The width of the box with a client's request and result.
 const MOST_BOXES = 5;
+const STACKED = 100; // The height of a named client with its box.
 const LONGEST_VALUE = 12; // A longer text fits neither a node nor a client's box.
 const SIDE_GAP = 14; // The gap between the outlines of two sides of a network partition.
 const GAP = 0.5; // The position along a link at which a network partition stops a message.
@@ -136,17 +138,15 @@ export class Ring {
   constructor(shown, store) {
     this.names = store.animation.names;
     this.count = this.names.length;
-    const narrow = PHONE.matches || innerWidth / shown.stores.length < NARROW;
-    this.row = narrow && this.count <= (shown.scenes.length ? MOST_IN_ROW : MOST_TO_CUT);
-    this.high = !this.row ? HEIGHT : store.animation.people.length ? 400 : 290;
-    // The scale of the clients' boxes.
-    this.large = this.row ? (this.count > 3 ? 1.15 : store.animation.people.length ? 1.35 : 1.7) : 1;
-    if (this.row) this.places = inRow(store.animation);
-    this.radius = this.row ? 60 : this.count <= 5 ? 57 : this.count <= 9 ? 34 : this.count <= 16 ? 22 : 16;
+    this.large = this.count <= 5 ? 1.3 : 1; // The scale of the clients' boxes.
+    this.radius = this.count <= 5 ? 57 : this.count <= 9 ? 34 : this.count <= 16 ? 22 : 16;
     this.spread = this.count <= 5 ? 162 : 174;
     this.small = this.radius < 30; // The value is then drawn outside the node.
-    this.svg = draw("svg", {viewBox: `0 0 ${WIDTH} ${this.high}`, class: `ring ${this.count > 9 ? "many" : ""} ${this.row ? "row" : ""}`, role: "group",
+    this.svg = draw("svg", {class: `ring ${this.count > 9 ? "many" : ""} ${this.count <= 5 ? "few" : ""}`, role: "group",
       "aria-label": `${store.title}: ${this.count} machines`});
+    const fit = () => this.svg.classList.toggle("narrow", PHONE.matches || innerWidth / shown.stores.length < NARROW);
+    addEventListener("resize", fit);
+    fit();
     this.layers = Object.fromEntries(["sides", "links", "messages", "nodes", "clients", "stroke"].map((name) => {
       const layer = draw("g", {class: name});
       this.svg.append(layer);
@@ -168,6 +168,7 @@ export class Ring {
     this.key = key;
     this.cast = castOf(writtenValues(shown));
     this.was = {};
+    this._frame();
     this.idle = this._idle(this.animation);
     this.flight = Math.max(0, ...this.animation.messages.map(([sent, arrived]) =>
       arrived === null || arrived - sent > 1e6 ? 0 : arrived - sent));
@@ -180,9 +181,33 @@ export class Ring {
     }
   }
 
+  /** Fit the drawing's frame around the nodes and the clients' boxes. Named clients stand in stacks,
+   * which need more height than one or two nodes. */
+  _frame() {
+    const nodes = this.names.map((_, node) => node), room = this.radius + MARGIN;
+    const xs = nodes.flatMap((node) => [this.beside(node)[0], this.beside(node)[0] + BOX * this.large, this.at(node)[0] + room]);
+    const stack = Math.min(HEIGHT, STACKED * this.large * this.animation.people.length);
+    const high = Math.max(stack, ...nodes.map((node) => 2 * (Math.abs(this.at(node)[1] - HEIGHT / 2) + room)));
+    const left = Math.min(...xs) - 4;
+    this.top = (HEIGHT - high) / 2;
+    this.bottom = this.top + high;
+    this.svg.setAttribute("viewBox", `${left} ${this.top} ${Math.max(...xs) + 4 - left} ${high}`);
+  }
+
+  /** Return the links, as pairs of nodes, that are nearest to a tap at [x, y] and within its reach.
+   * There are several only where links cross. */
+  linksAt([x, y]) {
+    const links = [...this.links.keys()].map((pair) => {
+      const ends = [Math.floor(pair / this.count), pair % this.count], [[x1, y1], [x2, y2]] = ends.map((node) => this.at(node));
+      const [dx, dy] = [x2 - x1, y2 - y1], way = Math.max(0, Math.min(1, ((x - x1) * dx + (y - y1) * dy) / (dx * dx + dy * dy)));
+      return {ends, away: Math.hypot(x1 + way * dx - x, y1 + way * dy - y)};
+    });
+    const limit = Math.min(REACH, ...links.map(({away}) => away + TIE));
+    return links.filter(({away}) => away < limit).map(({ends}) => ends);
+  }
+
   /** Return the [x, y] position of a node. */
   at(node, far = 1) {
-    if (this.row) return [this.places[node], this.high - this.radius - 12];
     const angle = Math.PI + (2 * Math.PI * node) / this.count;
     return [WIDTH / 2 + this.spread * far * Math.cos(angle), HEIGHT / 2 + this.spread * far * Math.sin(angle)];
   }
@@ -218,7 +243,7 @@ export class Ring {
     });
     this.clients = this.names.map((name, node) => {
       const drawn = clientBox(), [x, y] = this.beside(node);
-      drawn.group.setAttribute("transform", this.row ? `translate(${x} 4) scale(${this.large})` : `translate(${x} ${y - 25})`);
+      drawn.group.setAttribute("transform", `translate(${x} ${y - 25 * this.large}) scale(${this.large})`);
       this.layers.clients.append(drawn.group);
       return drawn;
     });
@@ -232,21 +257,17 @@ export class Ring {
     return star;
   }
 
-  /** Return the left edge of a client's box at `node`, and the y coordinate of its middle. In the
-   * row layout, y is the bottom edge of the box. */
+  /** Return the left edge of a client's box at `node`, and the y coordinate of its middle. */
   beside(node) {
-    // The box is above the node.
-    if (this.row) return [this.at(node)[0] - (BOX * this.large) / 2, this.at(node)[1] - this.radius - 8];
     const [x, y] = this.at(node), side = x < WIDTH / 2 - 5 ? -1 : 1, gap = this.small ? 34 : 14;
-    return [x + side * (this.radius + gap) - (side < 0 ? BOX : 0), y];
+    return [x + side * (this.radius + gap) - (side < 0 ? BOX * this.large : 0), y];
   }
 
-  /** Draw the database at time `at`. `before` is the time of the previous frame, and `held` is the
-   * time whose state the nodes show. */
-  show(at, before, held = at) {
+  /** Draw the database at time `at`. `before` is the time of the previous frame. */
+  show(at, before) {
     this._showSides(at);
     const led = leadersAt(this.animation, at).length > 0;
-    for (let node = 0; node < this.count; node += 1) this._showNode(node, held, led);
+    for (let node = 0; node < this.count; node += 1) this._showNode(node, at, led);
     this._showClients(at);
     this._showMessages(at, before);
   }
@@ -270,7 +291,7 @@ export class Ring {
     this.layers.sides.replaceChildren();
     // The outlines of neighbouring nodes on different sides must leave a gap between them.
     const free = (this.spread * Math.sin((2 * Math.PI) / this.count) - SIDE_GAP) / 2 - this.radius - 4;
-    const room = this.row ? 10 : this.count <= 3 ? 30 : Math.max(0, Math.min(10, free));
+    const room = this.count <= 3 ? 30 : Math.max(0, Math.min(10, free));
     for (const wide of groups.length ? [room + 4, room] : []) {
       for (const group of groups) {
         // The outline of a single node has no length, so it needs a second point to be drawn.
@@ -289,7 +310,7 @@ export class Ring {
     const nodes = [...group].sort((a, b) => a - b);
     return nodes.flatMap((node, i) => {
       const steps = (nodes[(i + 1) % nodes.length] - node + this.count) % this.count;
-      return !this.row && steps > 1 && 2 * steps < this.count ? [this.at(node), [WIDTH / 2, HEIGHT / 2]] : [this.at(node)];
+      return steps > 1 && 2 * steps < this.count ? [this.at(node), [WIDTH / 2, HEIGHT / 2]] : [this.at(node)];
     });
   }
 
@@ -316,7 +337,7 @@ export class Ring {
     drawn.disc.setAttribute("stroke-dasharray", up ? "none" : "6 6");
     drawn.group.classList.toggle("down", !up);
     drawn.value.textContent = up ? (value === undefined ? "–" : plain(shortened(value))) : "off";
-    drawn.value.style.scale = this.small ? 1 : Math.min(1, (this.row || PHONE.matches ? 5 : 8) / drawn.value.textContent.length);
+    drawn.value.style.scale = this.small ? 1 : Math.min(1, (this.svg.classList.contains("narrow") ? 5 : 8) / drawn.value.textContent.length);
     const [called, meaning] = role === "follower" && !led ? ["no leader", "the one that it followed is gone"] : ROLES[role] ?? [role, ""];
     const leads = up && called === "leader";
     drawn.role.textContent = this.small || leads ? "" : paused ? "paused" : called;
@@ -429,23 +450,6 @@ export class Ring {
     }
     for (const [pair, link] of this.links) link.classList.toggle("busy", busy.has(pair));
   }
-}
-
-/** Return the x position of each node in the row layout, grouped by the first network partition.
- * @param {import("./types.js").Animation} animation @returns {number[]} */
-function inRow({names, faults}) {
-  const cut = faults.find(({kind, groups}) => kind === "partition" && groups.flat().length === names.length);
-  const groups = cut ? cut.groups : [names.map((_, node) => node)], places = [];
-  const step = (WIDTH - 2 * END) / Math.max(1, names.length - 1 + PARTED * (groups.length - 1));
-  let x = names.length > 1 ? END : WIDTH / 2;
-  groups.forEach((group, i) => {
-    if (i) x += PARTED * step;
-    for (const node of group) {
-      places[node] = x;
-      x += step;
-    }
-  });
-  return places;
 }
 
 /** Return the running nodes that consider themselves the leader at time `at`.

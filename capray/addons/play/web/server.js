@@ -22,7 +22,7 @@ export class Server {
       if (answer.ok) return answer;
       this.complain(await answer.text());
     } catch {
-      this.complain("capray play has ended: start it again in its terminal");
+      this.complain(`capray play has ended. To go on with your steps, start it again with --port ${location.port}`);
     }
     return null;
   }
@@ -47,7 +47,9 @@ export class Server {
   }
 }
 
-/** Keeps the player's `View` in the tab's history entry, which survives a reload. */
+/** Keeps the player's `View` in the tab's history entry, which survives a reload. A reload while
+ * the server is down clears that entry, so a view with the visitor's steps also goes into the tab's
+ * session storage. */
 export class Memory {
   /** `shown` is what the server sent first. A view is recalled only for the same story and
    * databases, because another `capray play` may have taken over the port.
@@ -57,12 +59,21 @@ export class Memory {
   }
 
   keep(view) {
-    history.replaceState({origin: this.origin, view}, "");
+    const state = {origin: this.origin, view};
+    history.replaceState(state, "");
+    try {
+      if (view?.steps) sessionStorage.setItem(this.origin, JSON.stringify(state));
+      else sessionStorage.removeItem(this.origin);
+    } catch { /* The browser may forbid storage. */ }
   }
 
   /** Return the view that was kept last, or null. */
   recall() {
-    return history.state?.origin === this.origin ? history.state.view : null;
+    let {state} = history;
+    try {
+      state ??= JSON.parse(sessionStorage.getItem(this.origin));
+    } catch { /* The browser may forbid storage. */ }
+    return state?.origin === this.origin ? state.view : null;
   }
 
   startOver() {

@@ -19,8 +19,9 @@
 /** @typedef {{linearizable: string, broken: {at: number, problem: string, operations: number[],
  *   proof: number | null, instead: any[]} | null,
  *   keepers: Record<string, number[]> | null}} Judged */
-/** @typedef {{question: string, truth: string, answer: string, reach: string, moral: string,
- *   figure: [at: number, said: string, truth: string][], rivals: number[][]}} Verdict */
+/** @typedef {{question: string, truth: string, wrong: string, answer: string, reach: string, moral: string,
+ *   figure: [at: number, said: string, truth: string][], rivals: number[][],
+ *   is_contested: boolean, is_promised: boolean}} Verdict */
 /** @typedef {{until: number, names: string[], looks: Look[][], messages: Sent[], asked: Asked[],
  *   faults: Fault[], judged: Judged, verdict: Verdict, people: Person[], bank: Bank | null}} Animation */
 /** @typedef {{title: string, about: string, decides: string, animation: Animation}} Store */
@@ -30,7 +31,8 @@
  *   until: number, longest: number, opens_at: number, live: boolean, counts: boolean, answers: string[],
  *   levels: string[], turns: {at: number, says: string}[]}} Shown */
 /** What the player shows. `steps` has the visitor's story lines, or is null for the author's. `since`
- * is the time at which the visitor took control, or null while the player follows the story.
- * @typedef {{steps: string[] | null, at: number, since: number | null}} View */
+ * is the time at which the visitor took control, or null while the player follows the story. `key` is
+ * the key whose values the nodes show.
+ * @typedef {{steps: string[] | null, at: number, since: number | null, key?: string}} View */
 
 export {};

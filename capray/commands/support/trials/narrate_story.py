@@ -12,7 +12,7 @@ import msgspec
 
 from capray.addons.play.animation import anomalies as judging
 from capray.addons.play.animation.remote_clients import without_lock_notifications
-from capray.addons.play.animation.verdict import verdict_of
+from capray.addons.play.animation.verdict import NO, OPEN, YES, verdict_of
 from capray.commands.terminal.run_output.story_outcome_text import (
     classify_failure,
     describe_failure,
@@ -95,6 +95,7 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
     lines += _clients(_unscripted_operations(story, record, scripted), record)
     lines.sort(key=lambda line: (line.at_us, ORDER[line.kind]))
     verdict = verdict_of(record, anomalies, seen.names)
+    is_undecided = verdict.is_contested or verdict.truth == OPEN
     expect = [_judge_and_explain(sentence, seen) for sentence in story.expect]
     if story.claim:
         from capray.addons.searching.counterexample import judge_story_claim
@@ -103,7 +104,7 @@ def narrate_story(story: Story, record: Record, measurement: Mapping[str, Any]) 
     return NarratedStory(
         lines=lines,
         expect=expect,
-        truth=verdict.truth,
+        truth=NO if verdict.wrong else OPEN if is_undecided else YES,
         wrong=verdict.wrong,
         verdict=verdict.line,
         violation=name_nodes(describe_violation(record, anomalies, verdict), machines),

@@ -12,8 +12,6 @@ from capray.addons.play.animation.anomalies import TrialAnomalies
 from capray.addons.play.animation.remote_clients import without_lock_notifications
 from capray.addons.play.animation.verdict import (
     HARMLESS_ANOMALY,
-    NO,
-    NO_REQUESTS_YET,
     OPEN,
     Verdict,
     name_unchecked_keys,
@@ -80,7 +78,7 @@ def describe_failure(operation: Operation, timeouts: Timeouts | None) -> str:
 
 def describe_violation(record: Record, anomalies: TrialAnomalies, verdict: Verdict) -> str:
     """Describe the most serious consistency violation of a story's trial, or return ""."""
-    return next(_violations(record, anomalies)) if verdict.truth == NO else ""
+    return next(_violations(record, anomalies)) if verdict.wrong else ""
 
 
 def _violations(record: Record, anomalies: TrialAnomalies) -> Iterator[str]:
@@ -121,7 +119,7 @@ def summarize_verdict(
     if violation := describe_violation(record, anomalies, verdict):
         heading = "Not linearizable" if status == "invalid" else "Consistency violation"
         return f"{heading}: {name_nodes(violation, names)}."
-    if verdict.answer == NO_REQUESTS_YET:
+    if verdict.is_contested:
         return f"Undecided: {CONFLICTING_WRITES}, and no read shows which of them survives."
     if record.history and not any(op.type == "ok" for op in record.history):
         return f"Undecided: no request succeeded. {_describe_failures(record)}".strip()

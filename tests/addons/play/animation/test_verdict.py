@@ -49,13 +49,30 @@ ENDS = {
     "sold twice": (
         ONE,
         BOTH,
-        "Nobody has asked yet. The writes of dan and eve were both told yes.",
+        "So far. The writes of dan and eve were both told yes.",
     ),
-    "the older gives way": (ONE, f"{BOTH}4s heal\n40s read room at B", "No: 1 write was lost"),
+    "the older gives way": (
+        ONE,
+        f"{BOTH}4s heal\n40s read room at B",
+        "So far, but 1 write was lost",
+    ),
+    "a read shows the loss": (
+        ONE,
+        f"{BOTH}3.5s read room at A\n4s heal\n40s read room at B",
+        "No: 1 write was lost",
+    ),
+    "a write that timed out takes effect late": (
+        {"policy": "cassandra", "nodes": 3, "settings": {"write_consistency": "QUORUM"}},
+        (
+            "1s write n = 1 at A\n2s partition A|B,C\n3s write n = 2 at A\n5s write n = 3 at B\n"
+            "6s read n at A"
+        ),
+        "Yes. 1 of 4 requests was not answered.",
+    ),
     "the store picks one": (
         {"policy": "dynamo", "nodes": 4, "settings": {"client": "last-write-wins"}},
         "1s partition A,B|C,D for 4s\n2s write k = 7 at B\n3s write k = 8 at D\n50s read k at A",
-        "No: 1 write was lost",
+        "So far, but 1 write was lost",
     ),
     "both are kept": (
         {"policy": "dynamo", "nodes": 4},
@@ -92,17 +109,17 @@ def test_terminal_table_and_animation_give_the_same_verdict(case: str) -> None:
     setup, steps, end = ENDS[case]
     told, film = in_terminal({**setup, "steps": steps}), filmed({**setup, "steps": steps})
     assert told.verdict == film.verdict.line == f"One truth told? {end}"
-    assert film.verdict.figure[-1][2] == film.verdict.truth == told.truth
+    assert film.verdict.figure[-1][2] == film.verdict.truth
     assert "Everybody was served, and" not in film.verdict.moral
-    lost = int(end[4]) if end.endswith("lost") else 0
+    lost = int(end.split()[-4]) if end.endswith("lost") else 0
     assert sum(line.wrong == "lost" for line in told.lines) == lost
     assert sum(op.lost for op in film.asked) == lost
 
 
-def test_animated_verdict_stays_open_until_a_read_or_a_lost_write() -> None:
+def test_animated_verdict_names_a_lost_write_that_no_response_shows() -> None:
     figure = filmed({**ONE, "steps": f"{BOTH}4s heal\n40s read room at B"}).verdict.figure
-    assert [said for _, said, _ in figure] == ["yes", "nobody has asked yet", "no: 1 lost"]
-    assert figure[1][0] // S == 3 and 4 * S < figure[2][0] < 40 * S
+    assert [said for _, said, _ in figure] == ["yes, so far", "so far, but 1 lost"]
+    assert 4 * S < figure[1][0] < 40 * S
 
 
 @pytest.mark.parametrize(
@@ -123,7 +140,7 @@ def test_lost_write_stays_lost_after_later_writes(
 ) -> None:
     before = filmed({**setup, "steps": f"{steps}\n39s read room at B"})
     after = filmed({**setup, "steps": f"{steps}\n39s read room at B\n{later}"})
-    assert before.verdict.answer == "No: 1 write was lost"
+    assert before.verdict.wrong == "1 write was lost"
     assert after.verdict.figure == before.verdict.figure
     assert [op.at for op in after.asked if op.lost] == [op.at for op in before.asked if op.lost]
 
@@ -144,7 +161,7 @@ def test_lost_write_stays_lost_in_a_long_story(more: dict[str, Any], later: str)
 
 def test_conflict_stays_undecided_in_a_long_story() -> None:
     reads = "".join(f"{4 + i}s read other at A\n" for i in range(70))
-    assert filmed({**ONE, "steps": f"{BOTH}{reads}"}).verdict.truth == "open"
+    assert filmed({**ONE, "steps": f"{BOTH}{reads}"}).verdict.is_contested
 
 
 def test_write_that_is_overwritten_on_its_own_side_is_not_lost() -> None:

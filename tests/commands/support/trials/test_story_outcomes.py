@@ -46,7 +46,8 @@ def test_read_only_transaction_anomaly_is_reported_as_a_violation() -> None:
 def test_harmless_serialization_anomaly_is_mentioned_in_a_passing_verdict() -> None:
     steps = "1s kim pays 3 from a to b\n1.1s lee pays 4 from a to c"
     told = narrate(steps, transactions={"style": "in_place", "think": "1s"})
-    assert told.truth == "yes" and "not serializable" in told.verdict
+    assert told.truth == "yes"
+    assert "not serializable, but the stored data is correct" in told.summary
 
 
 @pytest.mark.parametrize(("last", "wrong"), [("ned", ""), ("kim", "nobody was on call")])
