@@ -49,7 +49,7 @@ Figure = Annotated[
     Path | None,
     typer.Option(
         help="Plot all results in this .svg, .pdf or .png file. If one is from --engine real, "
-        "its trials are drawn as points."
+        "its trials are drawn as points. An .html file gets the same report as with --out."
     ),
 ]
 Dark = Annotated[bool, typer.Option("--dark", help="Draw the figure for a dark background.")]

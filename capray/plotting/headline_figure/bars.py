@@ -7,6 +7,7 @@ layout has columns for the anomalies, and the narrow layout writes them below th
 come from `summaries/headline/summary_by_database.py`, and the texts from `summaries/headline/cells.py`.
 """
 
+import json
 from collections.abc import Mapping, Sequence
 from statistics import fmean
 from textwrap import wrap
@@ -94,7 +95,10 @@ def draw_headline_bars(
                     f" ({configuration.label})" if configuration.label != configuration.name else ""
                 )
                 tooltip = f"{configuration.name}{label}, second by second"
-                figure.make_button(first, top, tooltip, configuration=configuration.name)
+                point = json.dumps([configuration.label, summary.nodes, summary.length])
+                figure.make_button(
+                    first, top, tooltip, configuration=configuration.name, point=point
+                )
     figure.draw_caption(explains_terms)
     figure.parts.insert(0, f'<rect width="100%" height="100%" fill="{colours["paper"]}"/>')
     return figure.svg(TITLE)

@@ -43,6 +43,7 @@ A number with + is a lower bound, and one with &lt;= is an upper bound. The diff
 MEANS = ("first", "second")
 DIFFERENCES = ("difference", "low", "high")
 HEADINGS = {
+    "label": "configuration",
     "in_every_pair": "large in every pair",
     "told_apart": "significant",
     "measure": "metric",
@@ -75,7 +76,8 @@ def write_comparisons(
         sections.append(comparison_section(narration, in_figure, f"answer{suffix}"))
         heading = "All compared values"
         heading += f" from {' to '.join(narration.names)}" if len(comparisons) > 1 else ""
-        sections.append(collapsible_section(f"differences{suffix}", heading, _all_values(table)))
+        values = _all_values(_with_display_names(table, results[0], results[number]))
+        sections.append(collapsible_section(f"differences{suffix}", heading, values))
     sections += [_list_trials(results, legend), definitions_section()]
     title = join_names(legend)
     heading = (
@@ -84,6 +86,20 @@ def write_comparisons(
         else f"A comparison of {len(results)} results"
     )
     HtmlPage(f"capray: {title}", sections, heading, html.escape(title)).write(path)
+
+
+def _with_display_names(
+    table: Sequence[Mapping[str, Any]], *results: PlottedResult
+) -> list[Mapping[str, Any]]:
+    """Replace each label in `table` by its display name, if the `results` agree on that name."""
+    names: dict[tuple[Any, Any], set[str]] = {}
+    for row in (row for result in results for row in result.rows):
+        names.setdefault((row["label"], row["nodes"]), set()).add(row.get("name") or row["label"])
+    agreed = {place: own.pop() for place, own in names.items() if len(own) == 1}
+    return [
+        {**line, "label": agreed.get((line["label"], line["nodes"]), line["label"])}
+        for line in table
+    ]
 
 
 def _list_trials(results: Sequence[PlottedResult], names: Sequence[str]) -> Section:

@@ -32,7 +32,8 @@
       script.textContent = text; document.head.append(script); script.remove();
     });
   }
-  const config = {responsive: true, displaylogo: false, modeBarButtons: [['toImage', 'zoom2d', 'pan2d', 'resetScale2d']]};
+  const config = isShown => ({responsive: true, displaylogo: false, displayModeBar: isShown && 'hover', modeBarButtons: [[
+    {name: 'download', title: 'Download as PNG', icon: Plotly.Icons.camera, click: download}, 'zoom2d', 'pan2d', 'resetScale2d']]});
   const el = (tag, props, ...kids) => { const e = Object.assign(document.createElement(tag), props || {}); e.append(...kids); return e; };
 
   // ---- Figures are drawn one at a time as they approach the viewport, so the page stays responsive.
@@ -65,14 +66,49 @@
   async function draw(box) {
     await plotly();
     const figure = {...read(box.dataset.figure), ...(narrow && box.dataset.narrow && read(box.dataset.narrow))};
-    const tools = {...config, displayModeBar: box.dataset.narrow ? false : 'hover'};
-    return Plotly.newPlot(box, figure.data, figure.layout, tools).then(() => {
+    return Plotly.newPlot(box, figure.data, figure.layout, config(!box.dataset.narrow)).then(() => {
       box.on('plotly_click', event => clicked(event.points[0].customdata));
       // An entry without a legend group, such as "Partition", only explains a mark.
       box.on('plotly_legendclick', event => !isKey(event.data[event.curveNumber]));
       box.on('plotly_relayout', () => keepTicks(box));
       root.dataset.drawn = ++drawn;
     });
+  }
+  // The page holds a figure's title, selection and caption as HTML, so they are added to its picture here.
+  async function download(box) {
+    const part = box.closest('section, main'), scale = 2, margin = 16, width = box.offsetWidth, height = box.offsetHeight;
+    const menu = box.closest('#over-time') ? $('time-size') : box.closest('#single') && $('trial');
+    const own = box.previousElementSibling?.textContent;  // The plots of a single trial have titles of their own.
+    const title = own || (part.querySelector('h2') ?? $('heading')).textContent, selection = menu?.selectedOptions[0].textContent ?? '';
+    const heading = title.includes(selection) ? title : title + ': ' + selection;
+    const caption = box.closest('figure')?.querySelector('figcaption') ?? box.closest('.scroll').nextElementSibling?.closest('p.caption');
+    const picture = el('img', {src: await Plotly.toImage(box, {width, height, scale})}), canvas = el('canvas'), pen = canvas.getContext('2d');
+    await picture.decode();
+    function wrapped(text, font) {
+      pen.font = font;
+      const rows = [];
+      for (const word of text.match(/[^ \n]+/g) ?? []) {
+        const longer = rows.at(-1) + ' ' + word;
+        if (rows.length && pen.measureText(longer).width <= width - 2 * margin) rows[rows.length - 1] = longer;
+        else rows.push(word);
+      }
+      return rows;
+    }
+    const [large, small] = ['bold 18px system-ui, sans-serif', '13px system-ui, sans-serif'], [largeLine, smallLine] = [24, 18];
+    const above = wrapped(heading, large), below = wrapped(caption?.textContent ?? '', small), top = margin + largeLine * above.length;
+    Object.assign(canvas, {width: scale * width, height: scale * (top + height + smallLine * below.length + margin)});
+    pen.scale(scale, scale);
+    pen.fillStyle = 'white';
+    pen.fillRect(0, 0, canvas.width, canvas.height);
+    pen.drawImage(picture, 0, top, width, height);
+    Object.assign(pen, {fillStyle: 'black', textBaseline: 'top', font: large});
+    above.forEach((row, i) => pen.fillText(row, margin, margin + largeLine * i));
+    pen.font = small;
+    below.forEach((row, i) => pen.fillText(row, margin, top + height + smallLine * i));
+    const page = decodeURIComponent(location.pathname).split('/').at(-1).replace(/\.html?$/i, '');
+    const number = [...document.querySelectorAll('.plot')].indexOf(box) + 1;
+    const name = [page, own ? box.id : number > 1 ? number : '', selection].join(' ').match(/[\p{L}\d]+/gu)?.join('-') ?? 'plot';
+    el('a', {href: canvas.toDataURL(), download: name + '.png'}).click();
   }
   const isKey = trace => !trace.legendgroup && trace.x?.length === 1 && trace.x[0] === null;
   // A numeric axis has ticks only at the measured values, so Plotly chooses others if a zoom leaves too few.
@@ -101,13 +137,32 @@
     return '#' + [encodeURIComponent(anchor ?? ''), String(query)].filter(Boolean).join('&');
   }
   const address = () => parse(location.hash);
+  // A fold is named by the nearest ID around it, and by its position there if it is not the first fold.
+  const folds = (within = document) => [...within.querySelectorAll('details')];
+  function foldName(fold) {
+    const around = fold.closest('[id]') ?? document.body, place = folds(around).indexOf(fold);
+    return around.id + (place > 0 ? '.' + place : '');
+  }
+  const openAtFirst = new WeakSet(folds().filter(fold => fold.open));
+  function opensAnyway(fold, anchor) {
+    const target = $(anchor ?? '');
+    return fold.contains(target) || fold.parentElement === target && fold.matches('.fold');
+  }
+  // The key `folds` lists the folds that differ from the HTML, except those that the anchor opens.
+  const isOpenIn = (chosen, fold) => opensAnyway(fold, chosen.anchor)
+    || openAtFirst.has(fold) !== (chosen.folds ?? '').split(' ').includes(foldName(fold));
+  function withFolds(chosen) {
+    const changed = folds().filter(fold => fold.open !== openAtFirst.has(fold) && !opensAnyway(fold, chosen.anchor));
+    return {...chosen, folds: changed.map(foldName).join(' ')};
+  }
+  function setFolds(within) { for (const fold of folds(within)) fold.open = isOpenIn(address(), fold); }
   // A link keeps the selection that it does not mention, except that it replaces the table's as a whole.
   function afterLink(link) {
     const replaced = OF_TABLE.some(key => key in link) ? OF_TABLE : [];
-    return {...Object.fromEntries(Object.entries(address()).filter(([key]) => !replaced.includes(key))), ...link};
+    return withFolds({...Object.fromEntries(Object.entries(address()).filter(([key]) => !replaced.includes(key))), ...link});
   }
   function change(changes) {
-    history.replaceState(true, '', new URL(hashOf({...address(), ...changes}), location));
+    history.replaceState(true, '', new URL(hashOf(withFolds({...address(), ...changes})), location));
     show();
   }
   function follow(link) {
@@ -116,9 +171,7 @@
   }
   function arrive(scrolls) {
     const target = $(address().anchor ?? '');
-    for (let at = target; at; at = at.parentElement) if (at.tagName === 'DETAILS') at.open = true;
-    const fold = target?.querySelector(':scope > details.fold');
-    if (fold) fold.open = true;
+    setFolds();
     if (target) now($('trials'));  // The table would otherwise grow later, and move the target.
     show();
     if (scrolls) target?.scrollIntoView();
@@ -145,12 +198,15 @@
     if (meta) showTable(chosen);
     document.querySelector('.target')?.classList.remove('target');
     $(chosen.anchor ?? '')?.classList.add('target');
-    for (const link of document.querySelectorAll("main a[href^='#']")) {
+    for (const link of document.querySelectorAll("main a:is([href^='#'], [data-link])")) {
       link.dataset.link ??= link.getAttribute('href');
       link.setAttribute('href', hashOf(afterLink(parse(link.dataset.link))));
     }
   }
-  function put(pieces) { for (const id in pieces) if ($(id)) $(id).innerHTML = pieces[id]; makeScrollersFocusable(); }
+  function put(pieces) {
+    for (const id of Object.keys(pieces).filter($)) { $(id).innerHTML = pieces[id]; setFolds($(id)); }
+    makeScrollersFocusable();
+  }
   // the keyboard can scroll a box only if the box can get the focus
   function makeScrollersFocusable() { for (const box of document.querySelectorAll('pre, .scroll')) box.tabIndex = 0; }
 
@@ -164,7 +220,7 @@
     for (const one of options) one.disabled = !own[one.value];
     length.value = Object.keys(own).reduce((near, name) => away(name) < away(near) ? name : near);
     $('instead').textContent = away(length.value) ? 'This cluster size has no trials with a partition of ' + options[wanted].textContent + '.' : '';
-    render({length: length.value, size: $('size').value}, () => put(own[length.value]));
+    render({length: length.value, size: $('size').value}, () => { $('not-drawn')?.remove(); put(own[length.value]); });
   }
 
   // ---- A menu chooses the cluster size of the figure over time.
@@ -195,15 +251,25 @@
       box.previousElementSibling.textContent = figure.layout.meta;
       box.style.setProperty('--high-narrow', figure.layout.height + 'px');
       box.style.setProperty('--high', figure.layout.height + 'px');
-      Plotly.react(box, figure.data, figure.layout, {...config, displayModeBar: narrow ? false : 'hover'});
+      Plotly.react(box, figure.data, figure.layout, config(!narrow));
     }
   }
 
-  // ---- A click on a configuration in the bar figure shows one of its trials.
-  function showConfiguration(name) {
-    const bare = text => text.replace(/\d+/g, ''), options = [...$('trial')?.options ?? []];
-    const own = options.find(one => one.textContent === name) || options.find(one => bare(one.textContent) === bare(name));
-    if (own) follow({anchor: 'single', trial: own.value});
+  // ---- A click on a configuration in the bar figure shows a trial of that point, if the page has one.
+  function showConfiguration(bar) {
+    const point = JSON.parse(bar.dataset.point), [label, nodes, duration] = point, name = bar.dataset.configuration;
+    const pointsOf = texts.has('trial-points') ? read('trial-points') : {};
+    const options = [...$('trial')?.options ?? []].filter(one => pointsOf[one.value].some(own => String(own) === String(point)));
+    const own = options.find(one => one.textContent === name) ?? options[0];
+    if (own) return follow({anchor: 'single', trial: own.value});
+    const link = el('a', {textContent: 'List its trials, with the commands that replay them.'});
+    link.dataset.link = hashOf({anchor: 'trials', label, nodes, duration});
+    const note = el('p', {id: 'not-drawn', className: 'check', role: 'status'},
+      'No trial of ' + name + ' at this point is drawn request by request. ', $('trials') ? link : '');
+    $('not-drawn')?.remove();
+    $('dots-notes').before(note);
+    show();
+    note.scrollIntoView({block: 'nearest'});
   }
 
   // ---- the table of trials
@@ -214,11 +280,12 @@
     if (c.same) return at(c.same, i);
     return c.words ? (c.at[i] < 0 ? null : c.words[c.at[i]]) : c.values[i];
   }
-  const perPage = 25, pickers = {};
-  const metricNames = () => Object.keys(columns).filter(name => name !== 'replay' && name !== 'replay_note');
+  const perPage = 25, pickers = {}, VERDICTS = {valid: 'linearizable', invalid: 'not linearizable'};
+  const metricNames = () => Object.keys(columns).filter(name => !['name', 'replay', 'replay_note'].includes(name));
   const rounded = (v, options) => v.toLocaleString('en', {roundingMode: 'halfEven', ...options});
   // This follows `percent` and `format_duration` in theme.py, so that the table agrees with the terminal.
   function format(name, v) {
+    if (name === 'linearizable' && v in VERDICTS) return VERDICTS[v];
     if (typeof v !== 'number' || meta.coordinates.includes(name)) return String(v ?? '\u2013');
     if (name.endsWith('_us')) {
       const us = Math.abs(v), [scale, unit] = us >= 120e6 ? [60e6, ' min'] : us >= 99500 || !us ? [1e6, ' s'] : [1e3, ' ms'];
@@ -228,25 +295,26 @@
     return 0 < v && v < 0.01 ? '<1%' : 0.99 < v && v < 1 ? '>99%' : rounded(100 * v, {maximumFractionDigits: 0}) + '%';
   }
   // A bound or an unknown value has a text of its own, and is sorted by its stored value.
-  const cellText = (name, i) => inexact?.[i]?.[name] ?? format(name, at(name, i));
-  // Return the rows that the controls select. A row must have every word of the search in its coordinates,
-  // where a number matches only as a whole, or at the start of a verdict, so that "valid" is not "invalid".
+  const cellText = (name, i) => inexact?.[i]?.[name] ?? format(name, at(name === 'label' ? 'name' : name, i));
+  // Return the rows that the controls select. A row must have every word of the search in its name or its
+  // coordinates, where a number matches only as a whole, or at the start of a verdict, as it is shown or
+  // stored. "Not linearizable" counts as one word, so that "linearizable" does not find it.
   function selected() {
     const picked = Object.entries(pickers).filter(([, menu]) => menu.value), kind = $('partition-kind').value;
-    const words = ($('find').value.match(/\S+/g) || []).map(word => [word.toLowerCase(), new RegExp(
+    const words = ($('find').value.replace(/\s+/g, ' ').match(/not l\S*|\S+/gi) || []).map(word => [word.toLowerCase(), new RegExp(
       word.replace(/\W/g, '\\$&').replace(/^\d/, '(?<![\\d.])$&').replace(/\d$/, '$&(?![\\d.])'), 'i')]);
     const hasVerdict = (i, word) => meta.columns.some(name => !meta.coordinates.includes(name)
-      && typeof at(name, i) === 'string' && cellText(name, i).startsWith(word));
+      && typeof at(name, i) === 'string' && [cellText(name, i), at(name, i)].some(text => text.startsWith(word)));
     return [...Array(count).keys()].filter(i => {
       const us = at('duration_us', i) || 0;
       if (kind === 'healthy' ? us > 0 : kind === 'partitioned' && us <= meta.deadline_us) return false;
       return picked.every(([name, menu]) => String(at(name, i)) === menu.value)
-        && words.every(([word, pattern]) => meta.coordinates.some(name => pattern.test(at(name, i) ?? '')) || hasVerdict(i, word));
+        && words.every(([word, pattern]) => ['name', ...meta.coordinates].some(name => pattern.test(at(name, i) ?? '')) || hasVerdict(i, word));
     });
   }
   function order(list, {sort, down}) {
     if (!sort) return list;
-    const name = columns[sort + '_us'] ? sort + '_us' : sort, sign = down ? -1 : 1;
+    const name = sort === 'label' ? 'name' : columns[sort + '_us'] ? sort + '_us' : sort, sign = down ? -1 : 1;
     const {compare} = new Intl.Collator('en', {numeric: true});
     return list.sort((i, j) => {
       const a = at(name, i), b = at(name, j);
@@ -275,11 +343,13 @@
     const listed = list.slice((page - 1) * perPage, page * perPage), on = list[place] ?? listed[0];
     const asked = (chosen.columns ?? '').split(',').filter(name => Object.hasOwn(columns, name));
     const shown = new Set([...meta.coordinates, ...asked, ...('all' in chosen ? metricNames() : meta.columns)]);
+    // A phone has no room for the columns that repeat the menus' choices.
+    for (const name in pickers) if (narrow && pickers[name].value) shown.delete(name);
     const head = el('tr');
     for (const name of shown) {
       const th = el('th', {tabIndex: 0, title: name + (meta.titles[name] ? ': ' + meta.titles[name] : '')});
       th.onclick = () => changeTable({sort: name, down: chosen.sort === name && !chosen.down ? 1 : ''});
-      th.textContent = name.replace(/_us$/, '').replaceAll('_', ' ');
+      th.textContent = name === 'label' ? 'configuration' : name.replace(/_us$/, '').replaceAll('_', ' ');
       if (chosen.sort === name) th.setAttribute('aria-sort', chosen.down ? 'descending' : 'ascending');
       head.append(th);
     }
@@ -307,14 +377,24 @@
       const text = typeof v === 'number' ? rounded(v, {maximumSignificantDigits: 15, useGrouping: false}) : String(v);
       list.append(el('div', {}, term, el('dd', {textContent: inexact?.[i]?.[name] ?? text})));
     }
-    const parts = [el('h3', {textContent: meta.coordinates.map(name => name + ' ' + at(name, i)).join(' · ')})];
+    const parts = [el('h3', {textContent: meta.coordinates.map(name => (name === 'label' ? '' : name + ' ') + cellText(name, i)).join(' · ')})];
     if (at('replay', i)) {
       const command = el('pre', {textContent: at('replay', i).replace('{seed}', at('seed', i)), id: 'replay-command', tabIndex: 0});
-      const copy = el('button', {textContent: 'Copy', onclick: () => navigator.clipboard?.writeText(command.textContent)});
-      parts.push(el('p', {}, at('replay_note', i).replace('{digest}', at('record', i)) + ' ', copy), command);
+      const button = el('button', {textContent: 'Copy', onclick: () => copy(command, button)});
+      parts.push(el('p', {}, at('replay_note', i).replace('{digest}', at('record', i)) + ' ', button), command);
     }
     const note = 'These are the stored values, with fractions rounded to five digits. Another ' + (metricNames().length - known.length) + ' metrics have no value.';
     return [el('div', {id: 'trial-summary'}, ...parts), el('p', {className: 'faint', textContent: note}), list];
+  }
+  async function copy(source, button) {
+    try {
+      await navigator.clipboard.writeText(source.textContent);
+      button.textContent = 'Copied';
+    } catch {
+      getSelection().selectAllChildren(source);
+      button.textContent = 'Selected, but not copied';
+    }
+    setTimeout(() => { button.textContent = 'Copy'; }, 2000);
   }
   function listTrials(selection) {
     // A running sweep's report has no table yet, and neither has a figure's own page.
@@ -342,9 +422,15 @@
   function open() {
     meta = read('meta'); ({count, columns, inexact} = read('rows'));
     for (const name of meta.pickers) {
-      const menu = el('select', {ariaLabel: name, autocomplete: 'off'}, el('option', {value: '', textContent: 'any ' + name}));
-      const words = new Set(Array.from({length: count}, (_, i) => at(name, i)));
-      for (const word of words) menu.append(el('option', {value: String(word), textContent: String(word)}));
+      const title = name === 'label' ? 'configuration' : name;
+      const menu = el('select', {ariaLabel: title, autocomplete: 'off'}, el('option', {value: '', textContent: 'any ' + title}));
+      const words = new Map();
+      for (let i = 0; i < count; i++) {
+        // A display name can depend on the cluster size, and the menu then gives the label.
+        const value = String(at(name, i)), text = cellText(name, i);
+        words.set(value, (words.get(value) ?? text) === text ? text : value);
+      }
+      for (const [value, textContent] of words) menu.append(el('option', {value, textContent}));
       pickers[name] = menu; $('pickers').append(menu);
     }
     for (const [key, control] of Object.entries({...pickers, partition: $('partition-kind')})) control.onchange = () => changeTable({[key]: control.value});
@@ -364,13 +450,13 @@
       follow(parse(link.dataset.link));
     }
     if (point) listTrials(point);
-    if (bar) showConfiguration(bar.dataset.configuration);
-    if (copied && navigator.clipboard) navigator.clipboard.writeText(copied.previousElementSibling.textContent);
+    if (bar) showConfiguration(bar);
+    if (copied) copy(copied.previousElementSibling, copied);
   });
   document.addEventListener('keydown', event => {
     const bar = event.target.closest('[data-configuration]');
     if (!bar || ![' ', 'Enter'].includes(event.key)) return;
-    event.preventDefault(); showConfiguration(bar.dataset.configuration);
+    event.preventDefault(); showConfiguration(bar);
   });
   // Enter sorts by a heading or opens a row of the table of trials; the table is rebuilt, so the focus is put back
   $('trials-table')?.addEventListener('keydown', event => {
@@ -381,12 +467,15 @@
   for (const menu of menus) {
     menu.onchange = () => change({[menu.id]: menu.value, anchor: menu.id === 'trial' && $('closer')?.open ? 'closer' : menu.id});
   }
-  $('closer')?.addEventListener('toggle', show);
+  document.addEventListener('toggle', ({target: fold}) => {
+    const chosen = address();
+    if (fold.open !== isOpenIn(chosen, fold)) change(opensAnyway(fold, chosen.anchor) ? {anchor: ''} : {});
+  }, true);
   // An entry of the history has a state once it was visited, and the browser then restores its position.
   window.addEventListener('popstate', () => { arrive(!history.state); history.replaceState(true, ''); });
   // A browser that goes back to this page restores the controls without an event.
   window.addEventListener('pageshow', () => setTimeout(() => { history.scrollRestoration = 'auto'; show(); }, 0));
-  // A reload closes the folds above the anchor, so the old scroll position would miss the anchor.
+  // The folds open only after the browser has restored the position, so the old scroll position would miss the anchor.
   window.addEventListener('pagehide', () => { if (address().anchor && !root.dataset.renew) history.scrollRestoration = 'manual'; });
   for (const box of document.querySelectorAll('.plot[data-figure]')) when(box, () => draw(box));
   when($('trials'), open);

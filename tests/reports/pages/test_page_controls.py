@@ -234,7 +234,7 @@ def test_the_details_belong_to_a_listed_trial(report):
     list_all_trials(report)
     report.js("[...document.querySelectorAll('#numbers td a')].at(-1).click()")
     [label] = {row["label"] for row in report.js(TABLE)}
-    assert text_of(report, "trial-detail").startswith(f"label {label} ")
+    assert text_of(report, "trial-detail").startswith(f"{label} · ")
     assert search(report, "no such trial") == 0
     assert text_of(report, "trial-detail") == ""
 
@@ -242,7 +242,7 @@ def test_the_details_belong_to_a_listed_trial(report):
 def test_the_headline_leads_to_the_violation_which_no_other_trial_shows(report):
     assert text_of(report, "evidence-text") == ""
     report.js("document.querySelector('#evidence-links a').click()")
-    assert {row["linearizable"] for row in report.js(TABLE)} == {"invalid"}
+    assert {row["linearizable"] for row in report.js(TABLE)} == {"not linearizable"}
     report.js("document.querySelector('#evidence-links a + a').click()")
     report.until("return Math.abs(document.getElementById('why').getBoundingClientRect().top) < 2")
     assert report.js("return document.querySelector('#evidence svg').checkVisibility()")
@@ -262,12 +262,72 @@ def test_the_table_searches_for_each_word_and_sorts_durations_by_length(report):
     assert [row["duration"] for row in report.js(TABLE)] == ["5s", "20s", "60s"]
 
 
+def test_the_search_knows_the_displayed_names_and_verdicts(report):
+    list_all_trials(report)
+    assert [search(report, it) for it in ("semisync", "voters")] == [96, 96]
+    assert all("voters" in row["label"] for row in report.js(TABLE))
+    invalid = search(report, "invalid")
+    assert search(report, "Not  linearizable") == invalid
+    assert search(report, "linearizable") == 288 - invalid
+
+
+def test_open_folds_survive_a_choice_a_reload_and_going_back(report):
+    are_open = "return [...document.querySelectorAll('details[open] > summary')].map(it => it.textContent.split(' ').slice(0, 2).join(' '))"
+    for fold in ("#numbers > details", "#numbers-at > details"):
+        report.js(f"document.querySelector('{fold} > summary').click()")
+    report.until("return location.hash.includes('numbers-at')")
+    choose(report, "length", "20 s")
+    opened = report.js(are_open)
+    assert len(opened) == 2
+    link = "document.querySelector(\"#run a[data-link='#trials']\")"
+    report.point(*report.middle(link), click=True)
+    report.until("return location.hash.startsWith('#trials')")
+    report.js("history.back()")
+    report.until("return !location.hash.startsWith('#trials')")
+    assert report.js(are_open) == opened
+    report.until(f"const {{top}} = {link}.getBoundingClientRect(); return 0 < top && top < 900")
+    report.js(f"{link}.click()")
+    reload(report)
+    shown(report)
+    assert report.js(are_open) == [*opened, "All trials"]
+    report.js("document.querySelector('#trials summary').click()")
+    report.until("return !location.hash.startsWith('#trials')")
+    reload(report)
+    report.until("return document.documentElement.dataset.ready")
+    assert report.js(are_open) == opened
+
+
+def test_a_downloaded_picture_is_named_after_its_page_and_selection(browser, results):
+    open_figures(browser, results.path / "over-time.html", 1200)
+    choose(browser, "time-size", "21")
+    button = "document.querySelector('.modebar-btn[data-title^=Download]')"
+    browser.until(f"return {button}")
+    name, texts = browser.js(f"""return new Promise(done => {{
+      const texts = [];
+      CanvasRenderingContext2D.prototype.fillText = text => texts.push(text);
+      HTMLAnchorElement.prototype.click = function () {{ done([this.download, texts]); }};
+      {button}.click();
+    }})""")
+    assert name == "over-time-21-nodes.png"
+    assert texts[0] == f"{text_of(browser, 'heading')}: 21 nodes"
+    caption = browser.js("return document.querySelector('figcaption').textContent")
+    assert " ".join(texts[1:]).split() == caption.split()
+
+
+def test_compare_writes_the_same_page_for_both_options(results, tmp_path):
+    other, page = QUICK_START.with_name("ci-cap-tradeoff"), tmp_path / "figure.html"
+    command = ["compare", results.path, other, "--figure", page]
+    subprocess.run([sys.executable, "-m", "capray", *command], capture_output=True, check=False)
+    assert page.read_bytes() == (results.path / "compared.html").read_bytes()
+
+
 def test_the_tables_print_numbers_as_the_terminal_does(report, results):
     list_all_trials(report)
     search(report, "cassandra 21 60s")
-    stored = {(it["label"], it["nodes"], it["duration"], it["seed"]): it for it in results.rows()}
+    rows = [it for it in results.rows() if it["policy"] == "cassandra"]
+    stored = {(it["nodes"], it["duration"], it["seed"]): it for it in rows}
     for shown in report.js(TABLE):
-        row = stored[shown["label"], 21, "60s", int(shown["seed"])]
+        row = stored[21, "60s", int(shown["seed"])]
         assert shown["stale_read_fraction_during"] == percent(row["stale_read_fraction_during"])
         assert shown["availability_during"] == percent(row["availability_during"])
         assert shown["convergence_us"] == format_duration(row["convergence_us"])

@@ -133,6 +133,9 @@ def page(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Path:
     path = tmp_path_factory.mktemp("report") / "report.html"
+    drawn = {(label, 5, "20s", 0): record.digest() for label, record in trials}
+    places = [(row["label"], row["nodes"], row["duration"], row["seed"]) for row in rows]
+    rows = [row | {"record": drawn.get(place, row["record"])} for row, place in zip(rows, places)]
     sweep_page.write_report(rows[::-1], manifest, trials, path)
     return path
 
@@ -550,6 +553,21 @@ def test_clicking_a_database_shows_its_per_second_timeline(opened: Browser) -> N
     assert opened.errors() == []
 
 
+def test_clicking_a_point_whose_trial_is_not_drawn_says_so_and_links_to_its_trials(
+    opened: Browser,
+) -> None:
+    opened.js("const menu = document.getElementById('length'); menu.value = '2s'; menu.onchange()")
+    bar = "document.querySelector('#dots [data-configuration=cp]')"
+    opened.point(*opened.middle(bar), click=True)
+    note = opened.until("return document.getElementById('not-drawn')?.textContent")
+    assert note.startswith("No trial of cp at this point is drawn")
+    assert not opened.js("return location.hash").startswith("#single")
+    opened.js("document.querySelector('#not-drawn a').click()")
+    heading = opened.js("return document.querySelector('#trial-summary h3').textContent")
+    assert heading.startswith("cp · nodes 5 · duration 2s")
+    assert opened.errors() == []
+
+
 def test_all_figures_are_rendered_before_printing(opened: Browser) -> None:
     opened.cdp("Page.printToPDF", pageRanges="1")
     assert opened.js(DRAWN) == ["timeline", "spacetime"]
@@ -647,13 +665,13 @@ def test_the_table_sorts_filters_pages_and_follows_links(opened: Browser) -> Non
     assert opened.js(matching) == "54 of 54 trials, page 1 of 3"
     opened.js("document.getElementById('after').click()")
     assert opened.js(matching).endswith("page 2 of 3")
-    column = "return [...document.querySelectorAll('#trials-table tbody tr')].map(r => r.cells[8].textContent)"
+    column = "return [...document.querySelectorAll('#trials-table tbody tr')].map(r => r.cells[9].textContent)"
     assert (
-        opened.js("return document.querySelectorAll('#trials-table th')[8].textContent")
+        opened.js("return document.querySelectorAll('#trials-table th')[9].textContent")
         == "availability worst node during"
     )
     opened.js(
-        "document.getElementById('reset').click(); for (const _ of [1, 2]) document.querySelectorAll('#trials-table th')[8].click()"
+        "document.getElementById('reset').click(); for (const _ of [1, 2]) document.querySelectorAll('#trials-table th')[9].click()"
     )
     # largest first, null last
     assert opened.js(column)[:12] == ["100%"] * 12 and opened.js(column)[12] == "0%"

@@ -16,6 +16,7 @@ from itertools import chain, repeat
 from math import log
 from typing import Any, NamedTuple
 
+from capray.common.plain_data import Row
 from capray.explaining.trial.faults import NO_FAULT_DETAILS, FaultDetails
 from capray.explaining.trial.summary import TrialSummary, summarize_trial
 from capray.explaining.violation.record_violation import explain_record_violation
@@ -87,6 +88,7 @@ def trial_section(
     alone: bool = False,
     among: Mapping[str, int] = {},
     trial_notes: Sequence[Sequence[str]] = (),
+    rows: Sequence[Row] = (),
 ) -> SingleTrials:
     """Return the section that shows single trials, which is empty if there are none.
 
@@ -98,6 +100,7 @@ def trial_section(
         alone: Whether the page is about this one trial and describes it in its heading.
         among: The number of trials at each trial's grid point, keyed by the record's digest.
         trial_notes: The warnings about each trial, which are visible only together with that trial.
+        rows: The sweep's normalized rows, which tell the page at which point each trial ran.
     """
     if not trials:
         return SingleTrials()
@@ -133,12 +136,25 @@ def trial_section(
         note=LEFT.format(titles=escape("; ".join(omitted))) if omitted else "",
     )
     data = {name: text for page in pages.values() for name, text in page.data.items()}
+    data["trial-points"] = as_json({i: _points_of(shown[i], rows) for i in pages})
     links = [
         link_to("why", f"Why was {shown[i].title} not linearizable?", trial=i)
         for i in sorted(pages)
         if pages[i].strips.get("evidence")
     ]
     return SingleTrials(body, data, not light, links)
+
+
+def _points_of(trial: DisplayedTrial, rows: Sequence[Row]) -> list[tuple[str, int, str]]:
+    """Return the label, the cluster size and the partition duration of each point that has a trial.
+
+    The duration is "" without a partition, as in the bar figure.
+    """
+    return [
+        (row["label"], row["nodes"], row["duration"] if row["duration_us"] else "")
+        for row in rows
+        if row.get("record") == trial.digest
+    ]
 
 
 def _format_notes(notes: Sequence[str]) -> str:

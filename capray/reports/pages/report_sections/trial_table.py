@@ -6,10 +6,12 @@ with more than `MOST_ROWS` trials is shown as one row of means for each grid poi
 
 import json
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from itertools import groupby
 from typing import Any
 
 from capray.common.plain_data import Row
+from capray.errors import InputError
 from capray.measures.findings import unit_of
 from capray.measures.measure import WINDOW_COUNTS
 from capray.reports.pages.html import Section, collapsible_section
@@ -28,11 +30,13 @@ from capray.reports.pages.report_sections.labels_and_captions import (
     SUMMARY,
     definition_of,
 )
+from capray.summaries.captions.display_names import add_display_names
 from capray.summaries.points.curve_dimensions import label_in_result
 from capray.sweep.storage.compact_rows import column_names
 from capray.sweep.storage.manifest import Manifest
 
 COORDINATES = ("label", "nodes", "duration", "shape", "seed")
+OF_TRIAL = ("name", "policy", "duration_us", "replay", "replay_note")
 OMITTED = "trials_without_a_value"  # For a row of means, how many trials each mean omits.
 PICKERS = ("label", "nodes", "duration", "shape")
 SECTION = """
@@ -52,11 +56,11 @@ unknown.{note}</p>
 TABLE_BYTES = 4_000_000
 MOST_ROWS = 4_000
 ESSENTIAL = (
+    "linearizable",
     "availability_during",
     "availability_during_minority",
     "availability_during_majority",
     "availability_worst_node_during",
-    "linearizable",
     "stale_read_fraction_during",
     "provably_stale_read_fraction",
     "staleness_max_us",
@@ -85,6 +89,9 @@ def trials_table(
 
     If the rows are means of grid points, `stand_for` is the total number of trials behind them.
     """
+    with suppress(InputError):  # Without a readable specification, the labels serve as names.
+        named = add_display_names(rows, manifest)
+        rows = [{**row, "name": it.get("name")} for row, it in zip(rows, named)]
     return table_of_results([(rows, manifest, "")], deadline_us, stand_for)
 
 
@@ -94,15 +101,17 @@ def table_of_results(
     """Return the folded HTML section with one table of the trials of several results.
 
     Each result is given by its rows, its manifest and a name. A name other than "" is appended to
-    the labels. `stand_for` is as in `trials_table`.
+    the labels and to the rows' display names. `stand_for` is as in `trials_table`.
     """
     unit = f"points (each the mean over its trials, {stand_for} in all)" if stand_for else "trials"
     rows: list[Row] = []
-    replaced: dict[str, list[Any]] = {"label": [], "replay": [], "replay_note": []}
+    replaced: dict[str, list[Any]] = {"label": [], "name": [], "replay": [], "replay_note": []}
     for own, manifest, result in results:
         rows += own
-        labels = (row.get("label") or row.get("policy") for row in own)
-        replaced["label"] += (label_in_result(str(it), result) if result else it for it in labels)
+        labels = [row.get("label") or row.get("policy") for row in own]
+        names = [row.get("name") or label for row, label in zip(own, labels)]
+        for column, texts in (("label", labels), ("name", names)):
+            replaced[column] += (label_in_result(str(it), result) if result else it for it in texts)
         introduction = describe_replays(manifest, bool(stand_for))
         commands = list_replay_templates(own, manifest)
         replaced["replay"] += (
@@ -164,9 +173,7 @@ def packed_columns(rows: Sequence[Row], **replaced: list[Any]) -> tuple[dict[str
     are omitted. Each keyword argument adds a column of that name, or replaces its values.
     """
     names = dict.fromkeys([*column_names(rows), *replaced])
-    first = dict.fromkeys(
-        (*COORDINATES, "policy", "duration_us", "replay", "replay_note", "trials", OMITTED, *FIRST)
-    )
+    first = dict.fromkeys((*COORDINATES, *OF_TRIAL, "trials", OMITTED, *FIRST))
     unlisted: tuple[str, ...] = ("key", WINDOW_COUNTS, INEXACT_CELLS)
     # Only a study knows which of the columns that it adds beside the standard ones are bounds.
     unlisted += tuple(name for name in names if name.startswith("beside_"))
