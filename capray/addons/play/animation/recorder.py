@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import astuple
 
-from capray.addons.guarantees.promised import promises_linearizability
+from capray.addons.guarantees.promised import list_missing_promises
 from capray.addons.play.animation.anomalies import LinearizabilityResult, find_trial_anomalies
 from capray.addons.play.animation.bank_accounts import (
     ROWS,
@@ -43,6 +43,7 @@ from capray.addons.play.prose.explain_response import (
 from capray.addons.play.prose.transaction_outcomes import TransactionOutcome
 from capray.measures.inputs.phases import is_negative_response
 from capray.measures.inputs.timeouts import has_timed_out
+from capray.measures.promises import Promise
 from capray.measures.story_expectations import READS
 from capray.record.record import FaultWindow, Operation, Record, TraceEvent
 from capray.replica import NEVER_US, Activity
@@ -310,6 +311,7 @@ class AnimationRecorder:
             for node, node_ends in zip(self.trial.nodes, self.ends)
             for operation, end in zip(node.client.history, node_ends)
         }
+        unpromised = list_missing_promises(self.scenario, self.scenario.policy_settings)
         animation = Animation(
             until=self.now,
             names=self.names,
@@ -331,7 +333,7 @@ class AnimationRecorder:
             faults=record.faults,
             judged=findings.judged,
             verdict=verdict_of(
-                whole, findings, self.names, gone, promises_linearizability(self.scenario)
+                whole, findings, self.names, gone, Promise.LINEARIZABILITY not in unpromised
             ),
             people=people,
         )
