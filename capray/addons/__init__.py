@@ -4,6 +4,7 @@
 - `configs/` reads a cluster's configuration files (`--config`), and `choose/` recommends settings.
 - `searching/` looks for faults that violate the `guarantees/`, and `why/` explains a failure.
 - `play/` and `browser/` hold the interactive player and the course.
-- `builtin_studies/` has the code of capray's own experiments, and `benchmarks/` times capray.
+- `validation/` compares capray with papers and real servers, and `benchmarks/` times capray.
+- `partition_sweep.py` loads the script that `capray sweep` runs by default.
 - `databases/` has what these tools know about each database.
 """

@@ -1,56 +1,62 @@
-"""A script is short, and imports only capray's public API and its own study."""
+"""A script directly in experiments/ is one short file that imports only public names."""
 
 import ast
-from collections import Counter
+import sys
 
 import pytest
 
 import capray
+import capray.replica
+from capray.experiments import public_scripts, validation_scripts
 from capray.sweep.study_framework.scripts import scripts
 
-SCRIPTS = sorted(scripts())
-STUDIES = "capray.addons.builtin_studies."
-# These two scripts run no sweep, so each has a command line of its own.
-COMMANDS = {"differential", "pbs_staleness"}
+PUBLIC = {"capray": {*capray.__all__, "replica"}, "capray.replica": set(capray.replica.__all__)}
+LIBRARIES = {*sys.stdlib_module_names, "msgspec", "numpy", "plotly", "polars"}
 MOST_LINES = 260
 
 
-def read_source(name):
-    return scripts()[name].read_text(encoding="utf-8")
-
-
-def list_internal_imports(name):
-    """Return the module of each import of capray's internals, once for each statement."""
-    modules = []
-    for node in ast.walk(ast.parse(read_source(name))):
+def list_private_imports(source):
+    """Return each module and name that `source` uses, but that capray does not promise to keep."""
+    used = []
+    for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
-            modules += [alias.name for alias in node.names]
-        elif isinstance(node, ast.ImportFrom) and node.module in ("capray", "capray.commands"):
-            own = [alias.name for alias in node.names if alias.name not in capray.__all__]
-            modules += [f"{node.module}.{it}" for it in own]
+            used += [(alias.name, None) for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
-            modules.append(node.module)
-        elif isinstance(node, ast.Attribute) and ast.unparse(node.value) == "capray":
-            modules += [] if node.attr in capray.__all__ else [ast.unparse(node)]
-    return [it for it in modules if it.startswith("capray.") and it != "capray.replica"]
+            used += [("." * node.level + (node.module or ""), it.name) for it in node.names]
+        elif isinstance(node, ast.Attribute) and ast.unparse(node.value) in PUBLIC:
+            used.append((ast.unparse(node.value), node.attr))
+    return [
+        ".".join(filter(None, (module, name)))
+        for module, name in used
+        if module.partition(".")[0] not in LIBRARIES
+        and not (module in PUBLIC and name in (None, *PUBLIC[module]))
+    ]
 
 
-@pytest.mark.parametrize("name", SCRIPTS)
-def test_a_script_imports_only_the_public_api_and_one_study(name):
-    modules = list_internal_imports(name)
-    assert len(modules) <= 1
-    for module in modules:
-        if name in COMMANDS:
-            assert module == f"capray.commands.{name}"
-        else:
-            assert module == STUDIES + module.rpartition(".")[2]
+@pytest.mark.parametrize(
+    ("source", "private"),
+    [
+        ("import capray, sys, plotly.express\ncapray.Sweep", []),
+        ("from capray.replica import SECOND", []),
+        ("from capray.errors import invalid_value", ["capray.errors.invalid_value"]),
+        ("from capray import errors", ["capray.errors"]),
+        ("import capray\ncapray.sweep.grid", ["capray.sweep"]),
+        ("def later():\n    import partition_sweep", ["partition_sweep"]),
+    ],
+)
+def test_a_private_import_is_found(source, private):
+    assert list_private_imports(source) == private
 
 
-def test_no_two_scripts_import_the_same_study():
-    counts = Counter(module for name in SCRIPTS for module in list_internal_imports(name))
-    assert set(counts.values()) == {1}
+@pytest.mark.parametrize("name", public_scripts())
+def test_a_script_imports_only_public_names(name):
+    assert list_private_imports(public_scripts()[name].read_text(encoding="utf-8")) == []
 
 
-@pytest.mark.parametrize("name", [name for name in SCRIPTS if name != "partition_sweep"])
+def test_no_validation_has_the_name_of_another_script():
+    assert not public_scripts().keys() & validation_scripts().keys()
+
+
+@pytest.mark.parametrize("name", sorted(scripts().keys() - {"partition_sweep"}))
 def test_a_script_is_short(name):
-    assert len(read_source(name).splitlines()) <= MOST_LINES
+    assert len(scripts()[name].read_text(encoding="utf-8").splitlines()) <= MOST_LINES
