@@ -282,6 +282,7 @@ def build_sweep(scale: str, seeds: int | None = None) -> capray.Sweep:
         variants=variants,
         grids=grids if seeds is None else tuple(replace(each, max_seeds=0) for each in grids),
         seeds=SEEDS[scale] if seeds is None else seeds,
+        layout="grouped",  # The summary groups the configurations by what they gave up.
     )
 
 

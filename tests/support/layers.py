@@ -40,9 +40,10 @@ MAY_IMPORT = {
     "addons/guarantees": "record replica policies scenario simulation measures/checkers measures",
     "addons/real_servers": "record replica policies scenario simulation ray_actors measures",
     "addons/real_servers/sweep_engine": "record ray_actors sweep addons/real_servers",
-    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/validation",
+    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/validation addons/partition_sweep",
     "addons/validation": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/real_servers",
-    "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep plotting reports addons/builtin_studies",
+    "addons/partition_sweep": "sweep sweep/study_framework",
+    "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep plotting reports addons/partition_sweep",
     "addons/why": "record replica scenario simulation ray_actors measures sweep explaining plotting",
     "addons/searching": "record replica policies scenario simulation user_files ray_actors measures/checkers measures sweep explaining plotting addons/guarantees",
     "addons/play": "record replica policies scenario simulation ray_actors measures/checkers measures addons/html_page",
@@ -50,7 +51,7 @@ MAY_IMPORT = {
     "addons/choose": "record policies scenario ray_actors measures sweep summaries plotting addons/html_page",
     "addons/configs": "record replica policies scenario simulation ray_actors measures addons/html_page addons/real_servers addons/choose",
     "addons/browser": "record replica policies scenario ray_actors measures addons/searching addons/play",
-    "commands": "record replica policies scenario user_files ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports addons/real_servers addons/builtin_studies addons/validation addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
+    "commands": "record replica policies scenario user_files ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports addons/real_servers addons/partition_sweep addons/validation addons/benchmarks addons/why addons/searching addons/play addons/choose addons/configs addons/browser",
 }
 # The files that belong to another layer than their path says. A database's part belongs to the layer
 # that uses it.

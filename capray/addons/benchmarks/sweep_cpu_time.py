@@ -23,7 +23,7 @@ from capray.addons.benchmarks.simpy_ray_baselines import (
     make_growth_results,
 )
 from capray.addons.benchmarks.timing import local_rate, measure_interleaved
-from capray.addons.builtin_studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
+from capray.addons.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
 from capray.errors import TrialFailure, TrialsFailed
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.jobs.trial_jobs import Job, Outcome

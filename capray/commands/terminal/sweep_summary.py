@@ -17,7 +17,7 @@ from capray.common.display_table import DEFAULT_GAP, DisplayTable, TableCell, te
 from capray.common.plain_data import Row
 from capray.common.theme import TERMINAL
 from capray.reports.pages.sweep_page import prepare_summary_rows, summarize_default_partition
-from capray.summaries.points.declared_facts import find_named_columns, is_nine_database_sweep
+from capray.summaries.points.declared_facts import find_named_columns, has_grouped_layout
 from capray.summaries.sweep_summary.point_table import PointCell, PointColumn, PointTable
 from capray.summaries.sweep_summary.summary import SweepSummary, summarize_sweep
 from capray.sweep.storage.manifest import Manifest
@@ -28,11 +28,11 @@ def print_sweep_summary(
 ) -> None:
     """Print a sweep's summary. `show_all` adds every point, and the ranges over the seeds.
 
-    The nine-database sweep has a grouped table of one point, which all its points follow if the
+    A sweep with the grouped layout has a table of one point, which all its points follow if the
     user named a metric or set `show_all`.
     Without `has_opening`, the summary begins with its table, because a script has given the answer.
     """
-    is_grouped = is_nine_database_sweep(manifest)
+    is_grouped = has_grouped_layout(manifest)
     if is_grouped:
         print_answer(summarize_default_partition(rows, manifest), with_ranges=show_all)
         if not (show_all or find_named_columns(manifest)):

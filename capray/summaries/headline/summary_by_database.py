@@ -39,7 +39,7 @@ from capray.summaries.points.cap_points import shows_violation
 from capray.summaries.points.declared_facts import (
     count_log_leaders,
     find_cap_classes,
-    is_nine_database_sweep,
+    has_grouped_layout,
 )
 from capray.summaries.points.plot_series import (
     BROKE,
@@ -305,12 +305,12 @@ def summarize_partition(
     """Summarize every configuration's trials with `nodes` nodes and a partition of `length`.
 
     `rows` are all trials of the sweep. If `manifest` is given, the summary includes commands that
-    replay trials. The configurations are grouped by what they gave up only in the nine-database
-    sweep, or if there is no manifest.
+    replay trials. The configurations are grouped by what they gave up only if the sweep declares
+    that layout, or if there is no manifest.
     """
     point_rows = rows_of_point(rows, nodes, length)
     names = names_by_label(rows)  # A sentence about all cluster sizes says RF=n, and not RF=3.
-    is_grouped = manifest is None or is_nine_database_sweep(manifest)
+    is_grouped = manifest is None or has_grouped_layout(manifest)
     hidden = find_hidden_trials(
         rows, names, _shown_in_table(rows, point_rows, is_grouped), manifest
     )

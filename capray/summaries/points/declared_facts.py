@@ -5,9 +5,8 @@ from capray.errors import InputError
 from capray.measures.directions import DECLARATION_SUFFIX
 from capray.policies import POLICIES
 from capray.scenario.scenario import Scenario
-from capray.sweep.grid import sweep_from_manifest
+from capray.sweep.grid import GROUPED, sweep_from_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.specification.nine_database_sweep import has_built_in_points
 from capray.sweep.specification.selection import CAP_CLASSES, cap_class_of
 from capray.sweep.storage.manifest import Manifest
 
@@ -46,12 +45,9 @@ def find_named_columns(manifest: Manifest) -> list[str]:
     return [*(manifest.get("spec") or {}).get("shown_columns", ()), *custom]
 
 
-def is_nine_database_sweep(manifest: Manifest) -> bool:
-    """Return whether a sweep has exactly the grid points of the built-in sweep of nine databases.
-
-    The value of `--scale` with which the sweep ran does not matter.
-    """
-    return manifest.get("kind") == "sweep" and has_built_in_points(manifest)
+def has_grouped_layout(manifest: Manifest) -> bool:
+    """Return whether a sweep asks for its configurations to be grouped by what they gave up."""
+    return (manifest.get("spec") or {}).get("layout") == GROUPED
 
 
 def count_log_leaders(manifest: Manifest | None, row: Row) -> int:

@@ -17,7 +17,7 @@ DISPLAY_FIELDS = ("name", "note", "about")
 # The fields that only select which trials run or which files are stored, and change no trial.
 SELECTION_FIELDS = (
     *("name", "seed", "seeds", "first_seed", "until", "measures", "variants", "grids"),
-    *("files", "shown_columns"),
+    *("files", "shown_columns", "layout"),
 )
 LONGEST_VALUE = 40  # characters
 

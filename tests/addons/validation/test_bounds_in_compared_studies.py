@@ -76,7 +76,7 @@ def test_a_mysql_outage_that_outlasts_the_clients_is_a_bound(promote_after, is_o
     scenario = build_trial_scenario(sweep, point, 0)
     semisync = {"replication": "semisync", "rpl_semi_sync_source_timeout": "1h"}
     settings = {"routing": "local", "promote_after": promote_after, **semisync}
-    faults = tuple(replace(it, for_us=40 * SECOND) for it in scenario.faults)
+    faults = tuple(replace(it, for_us=30 * SECOND) for it in scenario.faults)
     scenario = replace(
         scenario, settings=settings, faults=faults, duration_us=35 * SECOND
     ).resolved()

@@ -13,12 +13,12 @@ from rich.cells import cell_len
 from support.headline_rows import EAGER, SLOW, S, summary_text
 
 import capray
-from capray.addons.builtin_studies.partition_sweep import GRIDS, build_partition_sweep
+from capray.addons.partition_sweep import GRIDS, build_partition_sweep
 from capray.reports.pages.report_sections.first_screen import build_sweep_overview
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.summaries.curves.panels import build_curves
 from capray.summaries.headline.summary_by_database import HEADINGS
-from capray.summaries.points.declared_facts import is_nine_database_sweep
+from capray.summaries.points.declared_facts import has_grouped_layout
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
 
@@ -265,15 +265,16 @@ def test_columns_that_do_not_fit_continue_in_another_table(width: int) -> None:
 
 
 @pytest.mark.parametrize("scale", GRIDS)
-def test_only_the_unchanged_nine_database_sweep_is_grouped(scale: str) -> None:
+def test_an_edited_nine_database_sweep_keeps_the_layout_that_it_declares(scale: str) -> None:
     def is_grouped(**changes) -> bool:
-        return is_nine_database_sweep(build_sweep_manifest(replace(sweep, **changes), "local", ""))
+        return has_grouped_layout(build_sweep_manifest(replace(sweep, **changes), "local", ""))
 
     sweep = build_partition_sweep(scale, seeds=2)
     first, *others = sweep.variants
     assert is_grouped()
-    assert not is_grouped(grids=sweep.grids[1:])
-    assert not is_grouped(variants=[replace(first, shape="halves"), *others])
+    assert is_grouped(grids=sweep.grids[1:])
+    assert is_grouped(variants=[replace(first, shape="halves"), *others])
+    assert not is_grouped(layout="")
 
 
 def test_a_report_opens_with_the_plot_and_the_table_and_has_no_verdicts_as_headings() -> None:

@@ -8,14 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from capray import Results
-from capray.addons.builtin_studies.partition_sweep import GRIDS, VARIANTS, build_partition_sweep
-from capray.summaries.points.declared_facts import is_nine_database_sweep
-from capray.sweep.specification.nine_database_sweep import (
+from capray import InputError, Sweep
+from capray.addons.partition_sweep import VARIANTS
+from capray.commands.experiment import parse_request
+from capray.commands.support.sweeps.nine_database_names import (
     NAMED_AFTER_PARTITION,
     NAMES,
-    POINT_HASHES,
-    hash_points,
 )
 
 ROOT = Path(__file__).parents[3]
@@ -27,16 +25,23 @@ after = "1s"
 
 
 def test_the_tables_agree_with_the_script():
-    assert {it: hash_points(build_partition_sweep(it)) for it in GRIDS} == POINT_HASHES
     assert {it.label: it.name for it in VARIANTS} == NAMES
     settings = [(it.policy, it.settings) for it in VARIANTS]
     twins = {it.label for it in VARIANTS if settings.count((it.policy, it.settings)) > 1}
     assert twins == set(NAMED_AFTER_PARTITION)
 
 
-@pytest.mark.parametrize("name", ["main-experiment", "ci-partition-sweep"])
-def test_stored_results_are_recognized(name):
-    assert is_nine_database_sweep(Results(ROOT / "results" / name).manifest())
+@pytest.mark.parametrize(
+    ("words", "layout"),
+    [("--scale ci", "grouped"), ("--seeds 2", "grouped"), ("--nodes 3", ""), ("--keys 2", "")],
+)
+def test_the_layout_holds_unless_an_option_asks_for_other_trials(words, layout):
+    assert parse_request("partition_sweep", words.split())[1].layout == layout
+
+
+def test_an_unknown_layout_is_refused():
+    with pytest.raises(InputError, match="layout: 'tidy' is not accepted; it takes grouped"):
+        Sweep(variants=["etcd"], layout="tidy").validate()
 
 
 @pytest.mark.extended

@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from html import escape
 
+from msgspec.structs import replace
+
 from capray.addons.validation.mongodb.real_data import (
     AT_S,
     FAULTS,
@@ -63,4 +65,4 @@ def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
     used = dict.fromkeys(answer["source"] for answer in found)
     methods = "".join(f"<p>{escape(SOURCES[name].description)}.</p>" for name in used)
     compared = build_comparison_page("MongoDB", sweep, rows, found)
-    return compared._replace(parts=[*compared.parts, Part("The real runs", methods)])
+    return replace(compared, parts=[*compared.parts, Part("The real runs", methods)])

@@ -12,6 +12,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from capray.commands.support.sweeps.nine_database_names import NAMED_AFTER_PARTITION, NAMES
 from capray.policies import load
 from capray.policies.profiles import registered_profile
 from capray.scenario.parse_settings import field_name, fields_of, settings_of
@@ -22,7 +23,6 @@ from capray.sweep.specification.axes import (
     partition_fields,
     varies_minority,
 )
-from capray.sweep.specification.nine_database_sweep import NAMED_AFTER_PARTITION, NAMES
 from capray.sweep.specification.selection import cap_class_of, without_cap_class
 
 Settings = Mapping[str, Any]

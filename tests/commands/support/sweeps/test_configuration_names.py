@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from capray import Grid, Sweep, Variant
-from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
+from capray.addons.partition_sweep import build_partition_sweep
 from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
 from capray.commands.support.sweeps.sweep_options import SweepOptions
 from capray.sweep.specification.selection import select_configurations

@@ -1,25 +1,9 @@
-"""Recognize the nine-database sweep and its configurations from a specification alone.
+"""The display names of the nine-database sweep, which an option can make outdated.
 
 experiments/partition_sweep.py defines that sweep. Users edit that script, so no other sweep may
 execute it. A test checks that these tables agree with the script.
 """
 
-import hashlib
-import json
-
-import msgspec
-
-from capray.sweep.grid import Sweep, sweep_from_stored_spec
-from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.migration.defaults import spec_as_written
-
-POINT_HASHES = {
-    "default": "3fc9e6aab160d0c6",
-    "ci": "73742d1593f60274",
-    "real": "e1d93e88bfcbac25",
-    "wide": "49e3bc4d7cab88af",
-    "full": "0a683b55fcbfec34",
-}
 # The display name of each configuration, by its label.
 NAMES = {
     "redis": "Redis Sentinel",
@@ -52,22 +36,3 @@ NAMED_AFTER_PARTITION = (
     "zookeeper, leader in majority",
     "zookeeper, leader in minority",
 )
-
-
-def has_built_in_points(manifest: Manifest) -> bool:
-    """Return whether a stored sweep is the built-in nine-database sweep, judging by its points.
-
-    That sweep has one set of points for each value of the option `--scale`, such as `ci` or `full`,
-    and the stored sweep must match one of these sets exactly. Its seeds, display names and notes do
-    not matter.
-    """
-    sweep = sweep_from_stored_spec(spec_as_written(manifest), manifest.get("version", ""))
-    return hash_points(sweep) in POINT_HASHES.values()
-
-
-def hash_points(sweep: Sweep) -> str:
-    """Return a hash of the fields that define a sweep's points."""
-    variants = [(it.label, it.policy, it.settings, it.shape, it.base) for it in sweep.variants]
-    grids = [(it.nodes, it.durations, it.labels, it.base, it.over, it.shape) for it in sweep.grids]
-    fields = msgspec.to_builtins([variants, grids, sweep.base, sweep.at_us], str_keys=True)
-    return hashlib.blake2b(json.dumps(fields, sort_keys=True).encode(), digest_size=8).hexdigest()

@@ -7,10 +7,8 @@ experiment. This module offers that definition to `capray sweep`, the benchmarks
 from capray.errors import invalid_value
 from capray.sweep.grid import Grid, Sweep, Variant
 from capray.sweep.study_framework.scripts import load_script
-from capray.sweep.study_framework.study import Study
 
 _script = load_script("partition_sweep")
-STUDY: Study = _script.STUDY
 
 SET_UPS: tuple[Variant, ...] = _script.CONFIGURATIONS
 VARIANTS: tuple[Variant, ...] = _script.VARIANTS
