@@ -97,7 +97,7 @@ def _load_sweep(options: SweepOptions) -> Sweep:
 
 def _load_nine_database_sweep(axes: SweepAxes, options: SweepOptions) -> Sweep:
     # This import executes a script in experiments/, which no other sweep may depend on.
-    from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
+    from capray.addons.partition_sweep import build_partition_sweep
 
     if not axes.nodes:  # The built-in sweep has large clusters on purpose.
         warnings.simplefilter("ignore", ClusterSizeWarning)

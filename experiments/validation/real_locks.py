@@ -12,11 +12,9 @@ ones must not either. capray/addons/validation/locks.py has the ranges.
 """
 
 from argparse import Namespace
-from functools import partial
 
 from capray import Grid, Study, Sweep, Variant, run_sweep_script
-from capray.addons.validation.locks import REAL, MeasuredLock, answers
-from capray.addons.validation.range_page import build_comparison_page
+from capray.addons.validation.locks import REAL, MeasuredLock, answers, page
 from capray.replica import SECOND
 
 NODES = 5
@@ -55,7 +53,7 @@ STUDY = Study(
     question="Do simulated locks change hands like real ones?",
     sweep=sweep_of,
     answers=answers,
-    page=partial(build_comparison_page, "etcd and ZooKeeper"),
+    page=page,
     seeds={"ci": 2, "default": 16, "full": 40},
     fixed=dict.fromkeys(
         ("durations", "nodes"),

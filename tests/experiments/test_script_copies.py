@@ -25,8 +25,9 @@ import pytest
 import capray
 from capray.commands import experiment
 from capray.commands.experiment import parse_request
+from capray.common.import_guard import is_results_directory
+from capray.experiments import public_scripts
 from capray.reports.study_page import as_plain_text
-from capray.sweep.study_framework import scripts as script_files
 from capray.sweep.study_framework.scripts import scripts
 from capray.sweep.study_framework.study import read_study_results
 
@@ -34,7 +35,10 @@ pytestmark = [pytest.mark.extended, pytest.mark.timeout(1800)]
 
 RESULTS = Path(__file__).parents[2] / "results"
 ENGINE = os.environ.get("CAPRAY_COPIES")
-SIMULATED = sorted(scripts().keys() - {"differential"})  # That script needs real servers.
+SIMULATED = sorted(scripts().keys() - {"differential", "real_cluster_size"})
+WITH_CUSTOM_METRICS = [
+    name for name, path in public_scripts().items() if "measures=" in path.read_text("utf-8")
+]
 STORED_RESULTS = {
     name: path for name in SIMULATED if (path := RESULTS / f"ci-{name.replace('_', '-')}").exists()
 }
@@ -65,8 +69,8 @@ EDITS = {
         'WORKLOAD = {"rate": 2, "keys": 5}',
         "workload.rate (20 and 2).",
     ),
-    "repair_ablation": (
-        "--policy nothing --durations 20s",
+    "cassandra_repair": (
+        "--ablation --policy nothing --durations 20s",
         '"keys": 60',
         '"keys": 3',
         "workload.keys (60 and 3).",
@@ -107,7 +111,8 @@ def summarize_run(directory, printed):
     other script prints all metrics, which would change with each new metric, so the answer and the
     table of its report are stored instead.
     """
-    summary = {"digest": digest(directory)}
+    # pbs_staleness.py stores no trials, so only its answers count.
+    summary = {"digest": digest(directory)} if is_results_directory(directory) else {}
     if (file := directory / "script-answer.json").exists():
         answer = json.loads(file.read_text(encoding="utf-8"))
         table = [" | ".join(row) for row in answer["table"]]
@@ -119,7 +124,7 @@ def summarize_run(directory, printed):
 
 def read_study_page(directory):
     """Return the text and the table that a built-in study with a report of its own prints."""
-    if (directory / "script-answer.json").exists():
+    if (directory / "script-answer.json").exists() or not is_results_directory(directory):
         return {}
     page = read_study_results(directory).page
     text = [as_plain_text(part) for part in page.answer.split("<br>")]
@@ -180,11 +185,27 @@ def test_a_copy_gives_the_stored_answers_and_the_output_of_the_original(name, tm
     copy_script(name, tmp_path)
     printed = python(tmp_path, "mine.py", *SMALL_RUN, "--out=out")
     summary = summarize_run(tmp_path / "out", printed)
+    if not is_results_directory(tmp_path / "out"):
+        assert summary == load_answers().get(name), HOW_TO_STORE.format(name)
+        return
     original = run_original_on_trials_of_copy(name, tmp_path)
     page = read_study_page(tmp_path / "original/out")
     assert summary | page == load_answers().get(name), HOW_TO_STORE.format(name)
     assert original.splitlines() == printed.splitlines()
     assert summarize_run(tmp_path / "original/out", original) == summary
+
+
+@pytest.mark.ray
+@only_on_request
+@pytest.mark.parametrize("name", WITH_CUSTOM_METRICS)
+def test_a_custom_metric_gives_the_stored_digest_on_actors_without_pythonpath(name, tmp_path):
+    copy_script(name, tmp_path)
+    python(tmp_path, "mine.py", *SMALL_RUN, "--out=out")
+    assert capray.Results(tmp_path / "out").manifest()["custom_columns"]
+    (tmp_path / "mine.py").unlink()
+    shutil.rmtree(tmp_path / "out/sources")
+    printed = python(tmp_path, "-m", "capray", "reproduce", "out", "--engine=actors", "--json")
+    assert json.loads(printed)["digest_now"] == digest(tmp_path / "out")
 
 
 def test_exactly_the_scripts_without_a_stored_result_have_stored_answers():
@@ -198,29 +219,25 @@ def test_an_edited_constant_changes_the_values_and_their_comparison_is_true(name
     original = python(tmp_path, "-m", "capray", "experiment", name, *options, "--out=a")
     copy_script(name, tmp_path, old, new)
     edited = python(tmp_path, "mine.py", *options, "--out=b")
-    before, after = (
-        [json.loads(line)["simulated"] for line in text.splitlines()] for text in (original, edited)
-    )
-    assert before != after
-    studies = [capray.Results(tmp_path / it).manifest()["spec"]["study"] for it in "ab"]
-    assert studies == [name, "mine:STUDY"]
+    assert original != edited
+    assert digest(tmp_path / "a") != digest(tmp_path / "b")
     compared = python(tmp_path, "-m", "capray", "compare", "a", "b", exit_codes=(0, 1))
     assert f" {changed} " in " ".join(compared.split())
     assert "no partition" not in compared
     assert "Whether writes were lost is unknown" not in compared
 
 
-@pytest.mark.parametrize(("edit", "study"), [("", "kafka"), ("# Mine.\n", "kafka:STUDY")])
+@pytest.mark.parametrize(("edit", "study"), [("", "real_locks"), ("# Mine.\n", "real_locks:STUDY")])
 def test_a_file_with_a_scripts_name_is_the_built_in_study_only_if_it_is_unchanged(
     edit, study, tmp_path
 ):
-    (tmp_path / "kafka.py").write_bytes(scripts()["kafka"].read_bytes() + edit.encode())
-    options = ["--seeds=1", "--engine=local", "--policy=acks=all, min.insync.replicas=2"]
-    python(tmp_path, "kafka.py", *options, "--out=out")
+    (tmp_path / "real_locks.py").write_bytes(scripts()["real_locks"].read_bytes() + edit.encode())
+    options = ["--seeds=1", "--engine=local", "--policy=etcd"]
+    python(tmp_path, "real_locks.py", *options, "--out=out")
     assert capray.Results(tmp_path / "out").manifest()["spec"]["study"] == study
 
 
-@pytest.mark.parametrize("name", ["mysql", "production_latency", "pbs_staleness"])
+@pytest.mark.parametrize("name", ["real_mysql", "production_latency", "pbs_staleness"])
 def test_a_refusal_names_the_file_to_copy(name, tmp_path):
     command = [sys.executable, "-m", "capray", "experiment", name, "--partition", "isolate"]
     ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
@@ -229,14 +246,14 @@ def test_a_refusal_names_the_file_to_copy(name, tmp_path):
 
 
 def test_a_refusal_names_the_script_of_a_study_that_another_program_starts():
-    with pytest.raises(capray.InputError, match=r"edit a copy of .*experiments.mysql\.py$"):
-        parse_request("mysql", ["--set", "promote_after=3s"])
+    with pytest.raises(capray.InputError, match=r"edit a copy of .*validation.real_mysql\.py$"):
+        parse_request("real_mysql", ["--set", "promote_after=3s"])
 
 
 def test_a_syntax_error_in_one_script_leaves_the_others_in_the_list(tmp_path, monkeypatch):
     (tmp_path / "broken.py").write_text("NODES = (")
     (tmp_path / "whole.py").write_text('"""Does it work?"""')
-    monkeypatch.setattr(script_files, "PLACES", (tmp_path,))
+    monkeypatch.setattr("capray.experiments.__path__", [str(tmp_path)])
     listed = experiment.questions()
     assert listed == {
         "broken": "The script has a syntax error in line 1.",

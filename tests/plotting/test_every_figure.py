@@ -22,7 +22,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(not os.environ.get("CAPRAY_FULL"), reason="takes minutes: CAPRAY_FULL=1"),
 ]
-STORED_STUDIES = {"differential": "real/accuracy-3"} | {
+STORED_STUDIES = {"differential": "real/accuracy-3", "real_cluster_size": "real/cluster-size"} | {
     name: f"ci-{name.replace('_', '-')}"
     for name in validation_scripts()
     if (ROOT / f"results/ci-{name.replace('_', '-')}").exists()

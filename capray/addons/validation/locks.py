@@ -6,16 +6,19 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from capray.addons.validation.policy_presets import AS_MEASURED
+from capray.addons.validation.range_page import build_comparison_page
 from capray.addons.validation.real_comparison import (
     OTHER_SCENARIO,
     is_measured_scenario,
     require_enough_trials,
+    select_judged,
 )
 from capray.common.plain_data import Row
 from capray.replica import SECOND
 from capray.summaries.study_ranges import summarize_range
 from capray.sweep.grid import Sweep
 from capray.sweep.study_framework.measured_vs_published import REAL_SERVERS, Answer, group_by
+from capray.sweep.study_framework.page_content import Page
 from capray.sweep.study_framework.trial_readings import read_trial
 
 
@@ -69,6 +72,10 @@ METRICS = {
     "next_s": ("lock_handover_time_us", "time until the second client has the lock (s)"),
     "both_s": ("lock_two_holders_us", "time with two holders (s)"),
 }
+RULE = (
+    "Each real value is the middle of the range of the real runs, and a simulated mean matches if it "
+    "is within half a second of that range."
+)
 
 
 def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
@@ -80,6 +87,14 @@ def answers(sweep: Sweep, rows: Sequence[Row]) -> list[Answer]:
         if (own := trials.get(real.label))
         for metric in METRICS
     ]
+
+
+def page(sweep: Sweep, rows: Sequence[Row], found: list[Answer]) -> Page:
+    """Build the report, which states the rule, because it differs from that of other studies."""
+    compared = build_comparison_page("etcd and ZooKeeper", sweep, rows, found)
+    return (
+        replace(compared, answer=f"{compared.answer} {RULE}") if select_judged(found) else compared
+    )
 
 
 def _compare(real: MeasuredLock, metric: str, trials: Sequence[Row]) -> Answer:

@@ -70,13 +70,14 @@ JUDGE_STORED = "experiment differential --stored --power --out out"
 def list_outputs() -> dict[str, str]:
     """Return the commands of each output, which are those above and one for each script.
 
-    No script is exempt. If one shows no value of the rows, `find_faults` checks that it names none
+    No simulated script is exempt. If one shows no value of the rows, `find_faults` checks that it names none
     of their metrics either.
     """
     from capray.sweep.study_framework.scripts import scripts
 
     small = "--scale ci --seeds 1 --engine local --out out"
     commands = {it: f"experiment {it} {small} {OPTIONS.get(it, '')}" for it in sorted(scripts())}
+    del commands["real_cluster_size"]  # It needs real servers, and shows only exact availabilities.
     return COMMANDS | commands | {"differential": JUDGE_STORED}
 
 
