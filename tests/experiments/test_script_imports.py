@@ -2,6 +2,7 @@
 
 import ast
 import sys
+from inspect import ismodule
 
 import pytest
 
@@ -10,7 +11,10 @@ import capray.replica
 from capray.experiments import public_scripts, validation_scripts
 from capray.sweep.study_framework.scripts import scripts
 
-PUBLIC = {"capray": {*capray.__all__, "replica"}, "capray.replica": set(capray.replica.__all__)}
+PUBLIC = {
+    "capray": {*capray.__all__, "replica"},
+    "capray.replica": {name for name, it in vars(capray.replica).items() if not ismodule(it)},
+}
 LIBRARIES = {*sys.stdlib_module_names, "msgspec", "numpy", "plotly", "polars"}
 MOST_LINES = 260
 

@@ -40,7 +40,6 @@ MAY_IMPORT = {
     "addons/guarantees": "record replica policies scenario simulation measures/checkers measures",
     "addons/real_servers": "record replica policies scenario simulation ray_actors measures",
     "addons/real_servers/sweep_engine": "record ray_actors sweep addons/real_servers",
-    "addons/builtin_studies": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/validation addons/partition_sweep",
     "addons/validation": "record replica policies scenario simulation ray_actors measures/checkers measures sweep sweep/study_framework explaining summaries plotting reports plotting/study_reports addons/guarantees addons/real_servers",
     "addons/partition_sweep": "sweep sweep/study_framework",
     "addons/benchmarks": "record replica scenario simulation ray_actors measures/checkers sweep plotting reports addons/partition_sweep",

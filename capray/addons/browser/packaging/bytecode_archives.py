@@ -25,7 +25,7 @@ SAMPLE = HOME / "capray/addons/browser/exercises/sample.py"
 NEEDLESS = (
     "capray/addons/benchmarks", "capray/addons/choose", "capray/commands", "capray/plotting",
     "capray/explaining",
-    "capray/addons/builtin_studies", "capray/addons/validation", "capray/addons/configs", "capray/sweep", "capray/addons/why", "capray/addons/browser/exercises",
+    "capray/addons/partition_sweep", "capray/addons/validation", "capray/addons/configs", "capray/sweep", "capray/addons/why", "capray/addons/browser/exercises",
     "capray/addons/browser/web", "mpmath/tests", "capray/addons/real_servers", "_pyrepl", "argparse", "asyncio",
     "concurrent", "curses", "dbm", "doctest", "email", "encodings", "ftplib", "http", "imaplib",
     "logging", "mailbox", "multiprocessing", "optparse", "pdb", "pickletools", "poplib", "pydoc",

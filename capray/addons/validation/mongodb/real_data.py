@@ -13,12 +13,9 @@ MEASURES = MEASUREMENTS.titles
 
 
 class MeasurementSource(NamedTuple):
-    """A source of measurements, with its precision in seconds and its client's write rate and
-    settings.
-    """
+    """A source of measurements, with its client's write rate and settings."""
 
     description: str
-    exact_s: float
     rate: float
     client: dict[str, Any]
 
@@ -26,7 +23,7 @@ class MeasurementSource(NamedTuple):
 def _describe_source(key: str, heading: str, rate: float, **client: Any) -> MeasurementSource:
     source = MEASUREMENTS.sources[key]
     summary = f"{heading} ({source.server}): {source.method.removesuffix('.')}"
-    return MeasurementSource(summary, source.precision["longest"], rate, client)
+    return MeasurementSource(summary, rate, client)
 
 
 NODE = {"connect_timeout": "30s"}  # The default of the Node.js driver.

@@ -10,8 +10,6 @@ from capray.addons.validation.real_measurements import load_measurements
 AT_S, LASTS_S = 20, 60
 WATCHED_S = 60  # How long the real clients kept writing after the fault.
 TOGETHER, APART = 3, 6  # The node counts with etcd on the database hosts or on its own hosts.
-CUT = "0|1,2"
-REWIND = {"use_pg_rewind": True}
 MEASUREMENTS = load_measurements("capray.addons.validation.patroni")
 MEASURES = MEASUREMENTS.titles
 Range = tuple[float, float, float]  # The median, the minimum and the maximum.

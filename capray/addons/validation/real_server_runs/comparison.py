@@ -11,12 +11,11 @@ from capray.addons.validation.real_server_runs.metrics import COLUMNS
 from capray.addons.validation.real_server_runs.report import answer_of
 from capray.addons.validation.real_server_runs.systems import MEASURED, WARM_UP
 from capray.common.plain_data import Row
-from capray.errors import duration_us, show_us
+from capray.errors import duration_us, invalid_value, show_us
 from capray.replica import SECOND
 from capray.scenario.faults import FIELD_DURATIONS
 from capray.sweep.grid import Sweep, build_trial_scenario, points
 from capray.sweep.study_framework.measured_vs_published import Answer, group_by
-from capray.sweep.study_framework.partition_options import partition_seconds
 
 # A real partition lasted LIFTING_US longer than its nominal duration D. The command that started it
 # returned about 1 ms after it took effect, and D was counted from then. The command that healed it
@@ -52,7 +51,10 @@ def pad_partition_duration(duration: str) -> str:
     """
     if duration in FIELD_DURATIONS:
         return duration
-    us = round(partition_seconds(duration) * SECOND)
+    us = duration_us(duration, "durations")
+    if not us:
+        accepted = "a duration above 0, because all metrics of this study describe a partition"
+        raise invalid_value("durations", duration, accepted)
     return f"{Decimal(us + LIFTING_US) / SECOND}s"  # Decimal keeps the text exact and readable.
 
 
