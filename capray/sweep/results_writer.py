@@ -79,7 +79,7 @@ from capray.sweep.validity.matching import (
     describe_refused_change,
     has_stored_spec,
 )
-from capray.sweep.validity.private_cache import write_stamp
+from capray.sweep.validity.private_cache import delete_stamp
 from capray.sweep.validity.provenance import HAS_UNKNOWN_INPUTS, PRIVATE_INPUTS, private_inputs_of
 from capray.sweep.validity.reuse import stamp_rows
 from capray.user_files.project_paths import is_inside_project
@@ -325,7 +325,7 @@ class ResultsWriter(Results):
             row = dict(row)
             self._declare_custom_columns(row.pop(CUSTOM_COLUMNS))
         if not private_inputs_of(self.wanted).are_unchanged():
-            write_stamp(self.path, None)  # The trial may have read either content of the file.
+            delete_stamp(self.path)  # The trial may have read either content of the file.
         self.offsets[row["key"]] = append_row(self.file, row)
         # A killed process loses nothing that it has written. Only a host crash needs the sync, so
         # it is not worth one for each row.

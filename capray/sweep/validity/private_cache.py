@@ -42,9 +42,15 @@ def read_stamp(directory: Path) -> Stamp | None:
         return None
 
 
-def write_stamp(directory: Path, stamp: Stamp | None) -> None:
-    """Replace the stamp of a locked results directory. With None, the directory has no stamp."""
+def write_stamp(directory: Path, stamp: Stamp) -> None:
+    """Replace the stamp of a locked results directory."""
     _write(directory, msgspec.json.encode(stamp))
+
+
+def delete_stamp(directory: Path) -> None:
+    """Delete the stamp of a locked results directory, if it has one."""
+    with suppress(*UNUSABLE):
+        _find_file(directory).unlink()
 
 
 def read_pages_digest(directory: Path) -> bytes:
@@ -64,9 +70,10 @@ def _write(directory: Path, content: bytes, suffix: str = "") -> None:
     with suppress(*UNUSABLE):
         path = _find_file(directory).with_suffix(suffix)
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
-        path.unlink(missing_ok=True)  # The old file may have wider permissions.
-        with open(path, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        draft = path.with_name(f"{path.name}.part")
+        with open(draft, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
             file.write(content)
+        draft.replace(path)
 
 
 def _find_file(directory: Path) -> Path:

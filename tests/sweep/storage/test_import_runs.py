@@ -274,6 +274,22 @@ def test_an_imported_register_may_have_a_non_null_initial_value(tmp_path: Path) 
     assert one_run(tmp_path, history, "nodes = 3")["linearizable"] == "valid"
 
 
+def test_text_with_an_escaped_byte_is_rejected_with_its_line_number(tmp_path: Path) -> None:
+    write = {
+        "process": 0,
+        "node": 0,
+        "f": "write",
+        "value": "caf\udce9",
+        "invoke": 0,
+        "complete": 9,
+    }
+    (tmp_path / "h.jsonl").write_text(json.dumps(write) + "\n")
+    (tmp_path / "r.toml").write_text("[[runs]]\nhistory = 'h.jsonl'\nlabel = 's'\n")
+    with pytest.raises(InputError, match="h.jsonl:1: value: .* it takes valid Unicode text"):
+        import_runs([tmp_path / "r.toml"], tmp_path / "out", "")
+    assert not (tmp_path / "out").exists()
+
+
 def test_an_integer_beyond_64_bits_is_rejected_with_its_line_number(tmp_path: Path) -> None:
     rows = "process,node,f,value,invoke,complete\n0,0,write,1,0,9\n0,0,write,[3, 18446744073709551616],10,19\n"
     (tmp_path / "h.csv").write_text(
