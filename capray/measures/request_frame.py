@@ -23,6 +23,7 @@ from capray.measures.inputs.history_columns import Flags, HistoryColumns
 from capray.measures.inputs.phases import PHASES, FaultTimeline, PhaseSegment
 from capray.measures.inputs.register_view import initial_of
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.service import settling
 from capray.measures.service.availability import find_boot_ends, flag_boot_operations
 from capray.record.record import Record
 
@@ -54,7 +55,7 @@ def build_frame(record: Record) -> polars.DataFrame:
         "error": polars.Series([op.error for op in history], dtype=polars.String),
         "start_us": ops.due,
         "latency_us": _null_unless(ops.ok, ops.complete - ops.due),
-        "elapsed_us": _null_unless(ops.complete != NEVER_US, ops.complete - ops.due),
+        "elapsed_us": _elapsed_us(ops),
         "available": _spread(seen, _availability(seen)),
         "stale": _spread(seen, stale),
         "staleness_us": _spread(seen, staleness_us),
@@ -121,6 +122,13 @@ def _outcomes(ops: HistoryColumns, record: Record) -> polars.Series:
     return polars.Series(list(conditions))[first_that_holds]
 
 
+def _elapsed_us(ops: HistoryColumns) -> polars.Series:
+    """Return how long each client waited. A write that timed out has only its deadline for that."""
+    has_given_up = np.array([op.complete is None and op.error == "timeout" for op in ops], bool)
+    end = np.where(has_given_up, ops.deadline, ops.complete)
+    return _null_unless(end != NEVER_US, end - ops.due)
+
+
 def _availability(seen: TrialData) -> polars.Series:
     ops = seen.history
     booting = find_boot_ends(ops, seen.calendar) if seen.from_boot else {}
@@ -150,8 +158,13 @@ def _losses(seen: TrialData) -> polars.Series:
     if seen.record.versions is None and seen.logs is None:
         shown = FinalState(seen).is_shown_by
         lost = lost or find_provably_lost_writes(ops, seen.initial, shown) or []
-    row = lost_writes.measure(seen) | logs.measure(seen)
-    doubts = lost_writes.LOWER_BOUND, lost_writes.UNAVAILABLE, lost_writes.UNCHECKED
+    row = lost_writes.measure(seen) | logs.measure(seen) | settling.measure(seen)
+    doubts = (
+        lost_writes.LOWER_BOUND,
+        lost_writes.UNAVAILABLE,
+        lost_writes.UNCHECKED,
+        "unsettled_loss",
+    )
     is_exact = row["lost_writes"] is not None and not any(map(row.get, doubts))
     is_lost = _flag(seen, lost)
     return _null_unless(is_lost | ops.of["write"] & ops.acknowledged & is_exact, is_lost)

@@ -12,7 +12,13 @@ from generators.marked_parts import BETWEEN
 import capray
 
 pytestmark = pytest.mark.extended
-FIGURES = ("curves.html", "convergence.svg", "mine.html", "over_time.html", "trial.html")
+FIGURES = (
+    "curves.html",
+    "convergence.svg",
+    "results/mine/plot.html",
+    "over_time.html",
+    "trial.html",
+)
 
 
 def test_the_python_tutorial_runs_and_is_reproduced(tmp_path):

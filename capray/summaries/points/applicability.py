@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
-from capray.measures.readings import Kind, Reading, read
+from capray.measures.readings import HIDDEN_LOSSES, Doubt, Kind, Reading, read
 from capray.policies.profiles import registered_profile
 from capray.summaries.points.plot_series import mean_over_seeds
 
@@ -60,7 +60,9 @@ def read_loss(row: Row, column: str) -> Reading:
     The reading is unknown if the trial ran on real servers of a last-write-wins database and
     counted no lost write. A lost write looks like an overwritten write there.
     """
-    return read(row, column) if is_loss_measurable(row) else Reading(column, Kind.UNKNOWN)
+    if is_loss_measurable(row):
+        return read(row, column)
+    return Reading(column, Kind.UNKNOWN, doubts={Doubt.UNCHECKED_WRITES: HIDDEN_LOSSES})
 
 
 def overwrites_conflicting_writes(row: Row) -> bool:
