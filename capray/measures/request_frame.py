@@ -25,7 +25,7 @@ from capray.measures.inputs.register_view import initial_of
 from capray.measures.inputs.trial_data import TrialData
 from capray.measures.service import settling
 from capray.measures.service.availability import find_boot_ends, flag_boot_operations
-from capray.record.record import Record
+from capray.record.record import CLIENT_TIMEOUT, Record
 
 # The phase in a trial without faults, and the side of a client that no partition concerns. A null
 # would not do, because pandas and Plotly silently drop the group of the rows with a null.
@@ -124,7 +124,9 @@ def _outcomes(ops: HistoryColumns, record: Record) -> polars.Series:
 
 def _elapsed_us(ops: HistoryColumns) -> polars.Series:
     """Return how long each client waited. A write that timed out has only its deadline for that."""
-    has_given_up = np.array([op.complete is None and op.error == "timeout" for op in ops], bool)
+    has_given_up = np.array(
+        [op.complete is None and op.error == CLIENT_TIMEOUT for op in ops], bool
+    )
     end = np.where(has_given_up, ops.deadline, ops.complete)
     return _null_unless(end != NEVER_US, end - ops.due)
 

@@ -230,8 +230,9 @@ def test_a_described_column_must_be_returned(tmp_path):
 
 
 def test_no_write_is_known_to_survive_a_trial_that_can_still_lose_it():
-    cut = {"shape": "leader-minority", "at": "1s", "for": "60s"}
-    scenario = {"policy": "redis", "nodes": 3, "faults": [cut], "duration": "3s"}
+    cut = {"shape": "leader-minority", "at": "1s", "for": "4s"}
+    scenario = {"policy": "redis", "nodes": 3, "faults": [cut], "duration": "5s"}
+    scenario["settings"] = {"down_after": "1s"}
     record = capray.simulate(scenario)
     assert capray.measure(record)["unsettled_loss"]
-    assert record.frame()["lost"].is_null().all()
+    assert False not in record.frame()["lost"].to_list()
