@@ -1,6 +1,7 @@
 """Check a trial's history for linearizability, and explain a violation for the report."""
 
 from collections.abc import Sequence
+from textwrap import fill
 
 from capray.explaining.violation.linearizability import NarratedRequest, narrate_violation
 from capray.measures.checkers.check import infer_initial
@@ -15,6 +16,7 @@ from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.record import Operation, Record
 
 REGISTER = MODELS["cas-register"]
+WIDTH = 100  # the number of characters in a line of the evidence
 QUICK = 100_000  # the limit on search states when an alternative result is checked
 
 
@@ -33,7 +35,10 @@ def explain_record_violation(record: Record) -> tuple[NarratedRequest, str] | No
         return check_linearizable(some, REGISTER, initial, QUICK).status == "valid"
 
     explanation = narrate_violation(record.history, evidence, REGISTER.name, initial, is_valid)
-    return explanation, format_evidence(record.history, evidence, show_time=_in_seconds)
+    problem, *timeline = format_evidence(record.history, evidence, show_time=_in_seconds).split(
+        "\n"
+    )
+    return explanation, "\n".join([fill(problem, WIDTH), *timeline])
 
 
 def _in_seconds(us: int) -> str:

@@ -6,6 +6,7 @@ definitions of the metrics.
 
 import html
 import json
+import re
 from collections.abc import Mapping, Sequence
 
 from capray.common.display_table import DisplayTable, TableCell, TableRow
@@ -141,10 +142,15 @@ def _describe_repetition(rows: Sequence[Row], manifest: Manifest) -> str:
     return command + (REPLAY if len(rows) > 1 and manifest.get("kind") == "sweep" else "")
 
 
+def _with_code(text: str) -> TableCell:
+    """Return a cell that shows the words between backticks in `text` as code."""
+    return TableCell(html=re.sub("`([^`]+)`", r"<code>\1</code>", html.escape(text)))
+
+
 def definitions_section() -> Section:
     """Return the folded HTML section that defines every metric."""
     rows: list[TableRow] = [
-        (TableCell(html=f"<code>{it.measure}</code>"), KINDS[it.of], it.text, it.source)
+        (TableCell(html=f"<code>{it.measure}</code>"), KINDS[it.of], _with_code(it.text), it.source)
         for it in DEFINITIONS
     ]
     table = DisplayTable(rows, [("metric", "computed from", "definition", "source")])

@@ -162,6 +162,7 @@ def write_report(
         trial_notes=trial_notes,
         fault_details=asked,
         among=_count_trials_by_digest(rows),
+        rows=normalized,
     )
     sections: list[Section | str] = [
         single,
@@ -189,7 +190,7 @@ def build_early_report(
     overview = build_sweep_overview(normalized, manifest, curves.varies)
     sections: list[Section | str] = [
         overview.first(_link_lesson(path), True, curves),
-        trial_section(trials, light=True),
+        trial_section(trials, light=True, rows=normalized),
         overview.numbers(),
         run_section(normalized, manifest),
     ]

@@ -112,7 +112,7 @@ def assert_shows_the_chosen(browser):
     assert "of 21 nodes partitioned for 20 s" in text_of(browser, "numbers-at")
     assert "on 21 nodes" in text_of(browser, "over-time")
     assert text_of(browser, "strips").startswith("Cassandra")
-    assert "Time to converge" in text_of(browser, "chosen-metric")
+    assert "Leader changes" in text_of(browser, "chosen-metric")
     assert {row["nodes"] for row in browser.js(TABLE)} == {"21"}
     assert "nodes 21" in text_of(browser, "trial-detail")
 
@@ -120,7 +120,7 @@ def assert_shows_the_chosen(browser):
 def test_the_content_follows_each_menu_also_after_going_back(report, results):
     report.js(UNFOLD.replace("'details'", "'#numbers > details, #further > details'"))
     menus = {"length": "20 s", "size": "21", "time-size": "21", "trial": "Cassandra"}
-    for name, text in (menus | {"metric": "Time to converge"}).items():
+    for name, text in (menus | {"metric": "Leader changes"}).items():
         choose(report, name, text)
     list_all_trials(report)
     search(report, "21")
@@ -248,6 +248,7 @@ def test_the_headline_leads_to_the_violation_which_no_other_trial_shows(report):
     assert report.js("return document.querySelector('#evidence svg').checkVisibility()")
     assert "Why Cassandra" in text_of(report, "evidence-text")
     assert " s]" in text_of(report, "evidence-text")
+    assert not re.search(r"\d{7}", text_of(report, "evidence-text"))
     choose(report, "trial", "MySQL")
     assert text_of(report, "evidence-text") == ""
 

@@ -242,7 +242,12 @@ def _format_times(problem: str, show_time: Callable[[int], str]) -> str:
         if fields := templates.parse_problem(template, problem):
             times = [name for name in ("time", "start", "end") if fields.get(name, "").isdigit()]
             return template.format_map(fields | {it: show_time(int(fields[it])) for it in times})
-    return problem
+
+    def show_interval(match: re.Match[str]) -> str:
+        process, *times = match.groups()
+        return f"{process}[{', '.join(show_time(int(it)) if it.isdigit() else it for it in times)}]"
+
+    return re.sub(r"(by process \d+ )\[(\d+), (\d+|\.\.\.)\]", show_interval, problem)
 
 
 def format_evidence(
