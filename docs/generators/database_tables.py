@@ -11,7 +11,7 @@ from capray.summaries.points.applicability import stale_reads_apply
 from generators.command_outputs import run
 from generators.doc_pages import markdown_table
 
-SCENARIO = "--nodes 3 --rate 5 --keys 5 --partition isolate-leader --for {}s"
+SCENARIO = "--nodes 3 --partition isolate-leader --for {}s"
 PROMOTED = "promote_after=15s errant_transactions=discard"
 # For each page: the seconds of the partition, and each configuration's policy and settings.
 CONFIGURATIONS = {

@@ -12,6 +12,7 @@ from typing import Literal, get_args, get_origin
 
 import msgspec
 import pytest
+from support.fixed_choices import FIXED, FIXED_POSTGRES
 from support.setting_witnesses import Baseline, Raw, resolve_with_notes, with_changes
 
 from capray.policies import POLICIES, load
@@ -30,9 +31,11 @@ Setting = tuple[str, str, str]  # the table, the policy or library, and the sett
 
 
 def scenario_of(name: str) -> Raw:
-    return {
-        key: value for key, value in WITNESSES[name].items() if key not in ("changes", "unused")
-    }
+    """Return a witness's scenario, whose faults name nodes and so need a known placement."""
+    raw = {key: it for key, it in WITNESSES[name].items() if key not in ("changes", "unused")}
+    has_fsync = "fsync" in fields_of(load(raw["policy"]).Settings)
+    fixed = FIXED_POSTGRES if has_fsync else FIXED.get(raw["policy"], {})
+    return raw | {"settings": fixed | raw.get("settings", {})}
 
 
 def witnesses_with(key: str) -> list[str]:

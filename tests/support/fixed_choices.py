@@ -7,4 +7,6 @@ from typing import Any
 FIXED_KAFKA: dict[str, Any] = {"active_controller": -1, "placement_seed": -1, "writeback_seed": -1}
 FIXED_CASSANDRA: dict[str, Any] = {"token_seed": 0}
 FIXED_DYNAMO: dict[str, Any] = {"ring_seed": -1}  # The nodes are in the order of their numbers.
+FIXED_POSTGRES: dict[str, Any] = {"writeback_seed": -1}
+# The policies whose placement the seed selects.
 FIXED = {"kafka": FIXED_KAFKA, "cassandra": FIXED_CASSANDRA, "dynamo": FIXED_DYNAMO}

@@ -15,7 +15,8 @@ FIXED = "The product has no key for it."
 NO_PRODUCT = {"abd", "crdt", "omnipaxos", "write-all"}  # These protocols have no files.
 POSTGRES = {
     LAYOUT: "server standby standbys",
-    TRIAL: "busy query_at query_for vacuum_at database_size backup_rate backup_checkpoint plan",
+    TRIAL: "busy query_at query_for vacuum_at database_size backup_rate backup_checkpoint plan "
+    "writeback_seed",
     CLIENT: "standby_reads query_timeout connect_timeout",
 }
 REASONS = {
@@ -50,7 +51,7 @@ REASONS = {
     "kafka": [
         {
             LAYOUT: "brokers controllers broker_rack zones_as_racks eligible_leader_replicas",
-            TRIAL: "timer_slack active_controller start start_jitter",
+            TRIAL: "timer_slack active_controller start start_jitter placement_seed writeback_seed",
             CLIENT: "auto_offset_reset fetch_max_wait max_poll_records poll_timeout",
         }
     ],
@@ -58,7 +59,7 @@ REASONS = {
         {
             LAYOUT: "strategy datacenters racks zones_as_racks",
             TRIAL: "stage_latency local_stage_latency first_read_latency past_reads past_age "
-            "past_read_timeouts anti_entropy_interval join_as_seed hint_timers_drift",
+            "past_read_timeouts anti_entropy_interval join_as_seed hint_timers_drift token_seed",
             CLIENT: "commit_consistency timestamps driver_own_reads",
             FIXED: "reads_sent_to gossip_interval",
             "The files name the seeds by addresses, which the model's nodes lack.": "seeds",
@@ -99,7 +100,7 @@ REASONS = {
         {
             "It belongs to the paper's design, which Riak implements differently.": "read_repair "
             "clock_threshold response_timeout request_timeout retry_interval gossip_interval "
-            "handoff_interval partitioner"
+            "handoff_interval partitioner ring_seed"
         }
     ],
 }

@@ -2,7 +2,7 @@
 
 import pytest
 
-from capray import simulate
+from capray import measure, simulate
 from capray.policies.mysql.outgoing_connections import Retry
 from capray.replica import SECOND
 from capray.scenario.scenario import from_dict
@@ -82,3 +82,13 @@ def test_a_server_that_restarts_before_its_expulsion_asks_only_every_five_second
 def test_a_second_crash_after_the_survivors_have_reconnected_restarts_their_pauses() -> None:
     times_s = rejoin(crash("process", 0, 32), crash("process", 0, 25, at_s=CRASH_AT_S + 40), rate=1)
     assert times_s["recovering"] == pytest.approx(40 + 36.9, abs=0.1)
+
+
+def test_a_member_that_has_given_up_leaves_no_limit_unconfirmed() -> None:
+    settings = {"replication": "group", "group_replication_autorejoin_tries": 0, "sync_binlog": 0}
+    scenario = {"policy": "mysql", "nodes": 3, "settings": settings, "workload": {"rate": 2}}
+    faults = [{"shape": "isolate-leader", "at": "2s", "for": "25s"}]
+    row = measure(simulate({**scenario, "faults": faults}, 0))
+    assert "had given up joining the group" in row["unsettled"]
+    assert not row.get("unsettled_outage")
+    assert not row.get("unsettled_loss")

@@ -1,5 +1,6 @@
 """Scenarios that are copied from a shorter partition equal those that are built and validated."""
 
+import warnings
 from functools import cached_property
 
 import pytest
@@ -70,3 +71,21 @@ def test_the_manifest_follows_an_axis_of_transports() -> None:
     assert (
         build_sweep_manifest(replace(sweep, seeds=1), "local", "")["labels_without_tcp"] == wanted
     )
+
+
+@pytest.mark.parametrize(
+    ("over", "noted"),
+    [
+        ({"read_consistency": ("ONE", "QUORUM")}, []),
+        ({"read_consistency": ("ONE", "LOCAL_ONE")}, ["read_repair"]),
+        ({"read_repair": ("blocking", "none")}, ["read_repair"]),
+        ({"read_share": (0.5, 1), "delete_share": (0.1,), "read_consistency": ("ALL",)}, []),
+    ],
+)
+def test_a_setting_has_no_effect_only_if_it_has_none_at_any_point(over, noted) -> None:
+    variant = Variant(label="unrepaired", policy="cassandra", settings={"read_repair": "none"})
+    sweep = Sweep(variants=[variant], grids=[Grid(nodes=(3,), durations=("1s",), over=over)])
+    with warnings.catch_warnings(record=True, action="always") as notes:
+        Stage(sweep, points(sweep), 0, 1)
+        Stage(sweep, points(sweep)[:1], 1, 1)  # A stopping rule adds a seed to one point.
+    assert [str(it.message).partition(" has no effect here")[0] for it in notes] == noted
