@@ -133,7 +133,11 @@ def test_a_file_needs_units_in_a_matrix_and_capray_writes_them(
             "abd has no leader",
         ),
         (
-            {"policy": "cassandra", "nodes": 3, "settings": {"datacenters": 5}},
+            {
+                "policy": "cassandra",
+                "nodes": 3,
+                "settings": {"datacenters": 5, "strategy": "simple"},
+            },
             "datacenters 5 and 3 nodes do not agree",
         ),
         ({"link": {"transport": "tcp", "duplication": 0.5}}, "duplication 0.5 has no effect"),

@@ -67,7 +67,10 @@ def test_the_latency_of_a_zone_covers_all_its_clients() -> None:
         ({"settings": {"datacenters": [2, 4]}}, "beginning with the largest"),
         ({"settings": {"datacenters": [4, 2]}, "link": "wan-3dc"}, "link's 3 regions"),
         ({"settings": {"datacenters": 2, "racks": [4, 2]}}, "to 3 and then to 3"),
-        ({"settings": {"datacenters": 2, "replication_factor": "3,2"}}, "network_topology"),
+        (
+            {"settings": {"datacenters": 2, "replication_factor": "3,2", "strategy": "simple"}},
+            "network_topology",
+        ),
     ],
 )
 def test_a_layout_that_does_not_fit_is_refused(fields: dict[str, Any], message: str) -> None:
@@ -120,6 +123,10 @@ def test_replicas_share_a_zone_only_without_racks(
 
 def test_the_fault_of_a_zone_strikes_a_rack_if_there_are_no_zones() -> None:
     fault = {"kind": "crash-host", "nodes": ["zone:leader"], "at": "1s", "for": "1s"}
-    cluster = {"policy": "kafka", "nodes": 3, "settings": {"broker_rack": "x,x,y"}}
+    cluster = {
+        "policy": "kafka",
+        "nodes": 3,
+        "settings": {"broker_rack": "x,x,y", "placement_seed": -1},
+    }
     trial = {**cluster, "faults": [fault], "duration": "2s", "workload": {"rate": 1, "keys": 1}}
     assert simulate(trial, seed=0).faults[0].nodes == (0, 1)
