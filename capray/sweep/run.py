@@ -172,7 +172,7 @@ def _run_stage(
     for (number, outcome, _), site in runner.run(stage, jobs):
         ledger.enter_result(number)
         row = stored.append(stage.jobs[number], stage.places[number], outcome, site)
-        tracker.count(stage.jobs[number], row)
+        tracker.count(stage.jobs[number], row, runner.measure_work())
     ledger.require_all_results()
 
 

@@ -31,6 +31,7 @@ from capray.ray_actors.jobs.trial_jobs import (
     JobTuple,
     RecordProcessor,
     Site,
+    Work,
     as_jobs,
     run_local,
     run_trial_catching_failure,
@@ -270,6 +271,11 @@ class Engine:
         if self.where.engine == "tasks":
             return self._run_in_tasks(as_jobs(jobs), process_record)
         return ((result, LOCAL) for result in run_local(jobs, process_record))
+
+    def measure_work(self) -> Work | None:
+        """Return the progress of the latest run on node actors, or None on another engine."""
+        latest = self.fleets and self.fleets.latest_run
+        return latest.measure_work() if latest else None
 
     def _run_on_actors(
         self, jobs: list[Job], process_record: RecordProcessor | None

@@ -27,7 +27,13 @@ from capray.ray_actors.cluster.worker_code import (
     with_current_workers,
 )
 from capray.ray_actors.fleet.reservation import Reservation
-from capray.ray_actors.jobs.trial_jobs import Job, JobTuple, RecordProcessor, estimate_trial_cost
+from capray.ray_actors.jobs.trial_jobs import (
+    Job,
+    JobTuple,
+    RecordProcessor,
+    Work,
+    estimate_trial_cost,
+)
 from capray.ray_actors.network_actor import NetworkActor
 
 # With this many calls pending, a fleet does not have to wait for a driver that is computing metrics,
@@ -94,6 +100,7 @@ class FleetHandle:
 
     def _begin_start(self) -> None:
         self.unfinished: dict[int, Job] = {}
+        self.running_work = Work()  # The progress of the running trials, as last reported.
         self.unsent: list[Job] = []  # The jobs that are assigned but not sent yet.
         self.calls: deque[Any] = deque()  # The pending Ray calls, which complete in this order.
         self.machines: set[str] = set()  # Ray's ids of the machines that hold the group.

@@ -87,6 +87,7 @@ class Fleets:
         self.sweep_id = secrets.token_hex(3)
         self.has_reported_shortage = False
         self.cpu_demand = CpuDemand()
+        self.latest_run: FleetRun | None = None
 
     def run(
         self,
@@ -102,6 +103,7 @@ class Fleets:
         machine has other code, or if the actors keep dying.
         """
         with closing(FleetRun(self, jobs, in_flight, process_record, sites)) as run:
+            self.latest_run = run
             yield from drive_runs_and_yield_finished_jobs(run, show_status=show_status)
 
     def close(self) -> None:
@@ -168,14 +170,15 @@ class Fleets:
         if self.placement == "spread":
             offer = f"that cannot be divided among the machines' {format_memory(sum(sizes))}"
             spread = "--placement spread on more machines"
-        remedies = f"{spread}, or --engine tasks"
+        remedies = spread
         for shared in range(self.nodes_per_actor + 1, hosts + 1):
             if plan_reservation(ceil(hosts / shared), self.placement, machines, most_cpus):
-                remedies = f"--nodes-per-actor {shared}, {remedies}"
+                remedies = f"--nodes-per-actor {shared} or {remedies}"
                 break
         raise InputError(
             f"engine: The {actors} actors for {hosts} nodes need "
-            f"{format_memory(actors * bytes_per_actor())} of memory, but {offer}. Use {remedies}."
+            f"{format_memory(actors * bytes_per_actor())} of memory, but {offer}. "
+            f"--engine tasks gives the same results sooner. To stay on actors, use {remedies}."
         )
 
     def _plan_further_fleets(

@@ -58,6 +58,23 @@ class JobResult(NamedTuple):
     windows: int = 0
 
 
+class Work(NamedTuple):
+    """The lookahead windows that some trials on node actors have had, and will have in all.
+
+    Hundreds of trials advance side by side there, so the finished ones say little about progress.
+    `cost` is the sum of `estimate_trial_cost` over the trials.
+    """
+
+    done: float = 0.0
+    total: float = 0.0
+    cost: float = 0.0
+
+
+def add_up_work(parts: Iterable[Work]) -> Work:
+    """Return the work of several groups of trials together."""
+    return Work(*map(sum, zip(*parts)))
+
+
 class Site(NamedTuple):
     """Where and how a trial ran.
 

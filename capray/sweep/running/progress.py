@@ -30,7 +30,7 @@ class Progress(NamedTuple):
     newest: Row | None = None  # The latest row, {} after a failure, or None when a stage begins.
     failed: int = 0
     reused: int = 0  # The stored trials that come from an earlier run.
-    cost_done: float = 0.0  # The estimated cost of this run's finished trials, or 0 if unknown.
+    cost_done: float = 0.0  # The estimated cost of this run's work so far, or 0 if unknown.
     cost_total: float = 0.0
 
     @property

@@ -4,13 +4,15 @@ A scenario alone says little about a trial's cost. A large cluster may send mess
 of nodes, or reject every request and cost less than a small one. Each seed also starts with the trials
 that look largest, so such errors do not cancel. As soon as a point has a finished trial, its other
 trials are therefore expected to need as many messages and operations.
+
+On node actors, the trials advance side by side, and the engine measures their progress instead.
 """
 
 from collections import Counter
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row
-from capray.ray_actors.jobs.trial_jobs import Job, estimate_trial_cost
+from capray.ray_actors.jobs.trial_jobs import Job, Work, estimate_trial_cost
 from capray.scenario.scenario import Scenario
 from capray.sweep.running.progress import Progress, ProgressObserver
 from capray.sweep.running.stages import Stage
@@ -27,20 +29,30 @@ class ProgressTracker:
         self.total = 0
         self.messages = 0
         self.work = WorkLeft()
+        self.measured: Work | None = None  # The engine's own measure of the current stage.
+        self.earlier_windows = 0.0  # The same measure of the earlier stages.
 
     def begin_stage(self, stage: Stage, jobs: list[Job]) -> None:
         """Add a stage, of which `jobs` will run."""
         self.total += sum(map(len, stage.places))
+        if self.measured:
+            self.earlier_windows += self.measured.done
+            self.measured = Work()
         self._show(None)
         self.work.begin_stage(job.scenario for job in jobs)
 
-    def count(self, job: Job, row: Row) -> None:
+    def count(self, job: Job, row: Row, measured: Work | None) -> None:
         """Count a result of `job`, whose `row` is empty if the trial has failed."""
+        self.measured = measured
         self.work.finish(job.scenario, row)
         self.messages += row.get("messages") or 0
         self._show(row)
 
     def _show(self, newest: Row | None) -> None:
+        done, total = self.work.done, self.work.total
+        if self.measured:
+            done = self.earlier_windows + self.measured.done
+            total = self.earlier_windows + self.measured.total
         progress = Progress(
             len(self.stored.index),
             self.total,
@@ -48,8 +60,8 @@ class ProgressTracker:
             newest,
             self.stored.failed,
             self.stored.reused,
-            self.work.done,
-            self.work.total,
+            done,
+            total,
         )
         self.observer.show(progress)
 

@@ -13,7 +13,7 @@ from capray.common.import_guard import SOURCES
 from capray.common.plain_data import Row
 from capray.ray_actors.engines.engine import REAL, Engine, EngineConfig
 from capray.ray_actors.engines.ray_session import RaySession
-from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site
+from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site, Work
 from capray.sweep.grid import Sweep, ray_dashboard_actor_name
 from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.driver_check import DriverCheck
@@ -77,6 +77,10 @@ class SweepEngine(ABC):
     def run(self, stage: Stage, jobs: list[Job]) -> Iterator[tuple[JobResult, Site]]:
         """Run some jobs of `stage`, and yield each job's metrics or error with the place it ran."""
 
+    def measure_work(self) -> Work | None:
+        """Return the progress of `run`, if the engine can measure that of unfinished trials too."""
+        return None
+
 
 class SimulatedSweepEngine(SweepEngine):
     """Runs a sweep on the engine `local`, `tasks` or `actors`."""
@@ -108,6 +112,9 @@ class SimulatedSweepEngine(SweepEngine):
     def run(self, stage: Stage, jobs: list[Job]) -> Iterator[tuple[JobResult, Site]]:
         results = self.engine.run_and_report_where_jobs_ran(jobs, self.process_record)
         return self.driver_check.confirm(stage.places, jobs, results, self.engine)
+
+    def measure_work(self) -> Work | None:
+        return self.engine.measure_work()
 
 
 def find_sweep_engine(config: EngineConfig) -> type[SweepEngine]:
