@@ -124,7 +124,10 @@ def test_only_the_fleets_start_that_are_needed_and_fit_in_memory(cluster, nodes,
 def test_a_packed_fleet_must_fit_on_one_machine(cluster):
     cluster.cpus, cluster.actors = [16] * 20, 100
     assert len(requested_cpus(fleets.Fleets(), hosts=99)) == 20
-    with pytest.raises(InputError, match="--nodes-per-actor.*--placement spread.*--engine tasks"):
+    with pytest.raises(
+        InputError,
+        match="--engine tasks gives the same results sooner.*--nodes-per-actor.*--placement spread",
+    ):
         requested_cpus(fleets.Fleets(), hosts=100)
     assert requested_cpus(fleets.Fleets(placement="spread"), hosts=100)
 
@@ -132,7 +135,7 @@ def test_a_packed_fleet_must_fit_on_one_machine(cluster):
 @pytest.mark.parametrize(("hosts", "shared"), [(100, 2), (198, 2), (199, 3), (1000, 11)])
 def test_a_refusal_names_the_fewest_nodes_per_actor_that_fit(cluster, hosts, shared):
     cluster.cpus, cluster.actors = [2], 100
-    with pytest.raises(InputError, match=f"Use --nodes-per-actor {shared}, "):
+    with pytest.raises(InputError, match=f"use --nodes-per-actor {shared} or "):
         requested_cpus(fleets.Fleets(), hosts=hosts)
     assert requested_cpus(fleets.Fleets(nodes_per_actor=shared), hosts=hosts)
 

@@ -13,11 +13,13 @@ import os
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import ExitStack
 from importlib.util import find_spec
+from math import ceil
 from typing import TYPE_CHECKING, Any, Self, cast
 
 import msgspec
 
 from capray.common.install_advice import command_to_install_extra
+from capray.common.this_machine import usable_cpus
 from capray.errors import InputError, invalid_value, refused_because, warn_input
 from capray.ray_actors.cluster.pickle_by_value import discard_pickles
 from capray.ray_actors.cluster.ray_address import LOCAL_ADDRESS
@@ -271,6 +273,16 @@ class Engine:
         if self.where.engine == "tasks":
             return self._run_in_tasks(as_jobs(jobs), process_record)
         return ((result, LOCAL) for result in run_local(jobs, process_record))
+
+    def count_cpus_for_actors(self, trials: int) -> int:
+        """Return about how many CPUs the fleets will keep busy with this many trials."""
+        from capray.ray_actors.cluster.cluster_state import read_cluster
+        from capray.ray_actors.fleet.fleets import FEWEST_JOBS_PER_FLEET
+        from capray.ray_actors.fleet.reservation import CPUS_PER_FLEET
+
+        cpus = read_cluster().cpus if self.session.is_connected else usable_cpus()
+        wanted = CPUS_PER_FLEET * (self.where.fleets or ceil(trials / FEWEST_JOBS_PER_FLEET))
+        return min(wanted, cpus or wanted)  # An autoscaler may have started no machine yet.
 
     def measure_work(self) -> Work | None:
         """Return the progress of the latest run on node actors, or None on another engine."""

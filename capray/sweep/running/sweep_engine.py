@@ -19,7 +19,7 @@ from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.driver_check import DriverCheck
 from capray.sweep.running.progress import ProgressObserver
 from capray.sweep.running.stages import Stage
-from capray.sweep.running.trial_cost import warn_about_large_trials
+from capray.sweep.running.trial_cost import warn_about_large_trials, warn_if_slow_on_actors
 from capray.sweep.running.trial_rows import make_row_builder, rerun_row
 from capray.sweep.storage.rows import LazyRows
 from capray.sweep.storage.trials_file import stored_file
@@ -105,9 +105,14 @@ class SimulatedSweepEngine(SweepEngine):
         return rerun_row(self.sweep, row)
 
     def forecast(self, jobs: list[Job], weights: Sequence[float] = ()) -> None:
-        if not self.has_forecast:
-            warn_about_large_trials([job.scenario for job in jobs], weights)
-            self.has_forecast = True
+        if self.has_forecast:
+            return
+        self.has_forecast = True
+        scenarios = [job.scenario for job in jobs]
+        warn_about_large_trials(scenarios, weights)
+        if self.config.engine == "actors":
+            cpus = self.engine.count_cpus_for_actors(len(jobs))
+            warn_if_slow_on_actors(scenarios, weights, cpus, self.config.nodes_per_actor)
 
     def run(self, stage: Stage, jobs: list[Job]) -> Iterator[tuple[JobResult, Site]]:
         results = self.engine.run_and_report_where_jobs_ran(jobs, self.process_record)

@@ -39,6 +39,14 @@ LONG_TRIAL_S = 180
 LONG_SWEEP_S = 600
 MUCH_BYTES = 2e9
 
+# On node actors, a trial needs this many times its estimated CPU time, and each actor takes this
+# long to start. Both were measured with `cap_tradeoff.py` on two cores.
+ACTORS_FACTOR = 2.75
+ACTOR_START_S = 0.1
+LONG_ON_ACTORS_S = 120
+# Without a pilot trial, the estimate for a policy with many heartbeats can be this many times too low.
+MOST_UNPILOTED_ERROR = 4
+
 USUAL_IDLE_MESSAGES = 10  # Per node and second.
 # A pilot runs only if a trial would send this many messages when every request reaches every node,
 # and each pair of nodes talks once a second.
@@ -76,6 +84,39 @@ def warn_about_large_trials(scenarios: Sequence[Scenario], weights: Sequence[flo
         warn_input(note)
 
 
+def warn_if_slow_on_actors(
+    scenarios: Sequence[Scenario], weights: Sequence[float], cpus: int, nodes_per_actor: int
+) -> None:
+    """Recommend the engine `tasks` if node actors will need minutes on `cpus` CPUs.
+
+    `scenarios` and `weights` are as in `warn_about_large_trials`.
+    """
+    start_s = ACTOR_START_S * max(it.hosts for it in scenarios) / nodes_per_actor
+
+    def estimate_wait_s(is_piloted: bool) -> float:
+        cpu_s, _ = _estimate_run(scenarios, weights, is_piloted)
+        return start_s + ACTORS_FACTOR * cpu_s / cpus
+
+    if estimate_wait_s(is_piloted=False) * MOST_UNPILOTED_ERROR < LONG_ON_ACTORS_S:
+        return
+    if (wait_s := estimate_wait_s(is_piloted=True)) > LONG_ON_ACTORS_S:
+        warn_input(
+            f"This sweep will take roughly {_show_time(wait_s)} on actors. --engine tasks gives the "
+            "same results sooner."
+        )
+
+
+def _estimate_run(
+    scenarios: Sequence[Scenario], weights: Sequence[float], is_piloted: bool = False
+) -> tuple[float, list[tuple[Scenario, Cost]]]:
+    """Return the CPU seconds of a run, and the cost of one trial of each distinct scenario."""
+    trials: dict[int, float] = defaultdict(float)
+    for scenario, weight in zip(scenarios, weights or [1] * len(scenarios)):
+        trials[id(scenario)] += weight
+    costs = list(_estimate_costs(list({id(it): it for it in scenarios}.values()), is_piloted))
+    return sum(trials[id(scenario)] * cost.cpu_s for scenario, cost in costs), costs
+
+
 def _describe_oversized_clusters(scenarios: Sequence[Scenario]) -> Iterator[str]:
     """Yield a warning for each policy whose settings do not suit the size of one of its clusters.
 
@@ -92,11 +133,7 @@ def _describe_oversized_clusters(scenarios: Sequence[Scenario]) -> Iterator[str]
 
 def _describe_cost(scenarios: Sequence[Scenario], weights: Sequence[float]) -> str:
     """Return a note if the trials need many minutes or one needs gigabytes, and otherwise ""."""
-    trials: dict[int, float] = defaultdict(float)
-    for scenario, weight in zip(scenarios, weights):
-        trials[id(scenario)] += weight
-    costs = list(_estimate_costs(list({id(it): it for it in scenarios}.values())))
-    cpu_s = sum(trials[id(scenario)] * cost.cpu_s for scenario, cost in costs)
+    cpu_s, costs = _estimate_run(scenarios, weights)
     memory_bytes = max((cost.memory_bytes for _, cost in costs), default=0)
     is_sweep = len(scenarios) > 1
     if cpu_s < (LONG_SWEEP_S if is_sweep else LONG_TRIAL_S) and memory_bytes < MUCH_BYTES:
@@ -132,16 +169,18 @@ def _show_time(seconds: float) -> str:
     return f"{max(1, seconds / 60):.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
 
 
-def _estimate_costs(scenarios: Sequence[Scenario]) -> Iterator[tuple[Scenario, Cost]]:
+def _estimate_costs(
+    scenarios: Sequence[Scenario], is_piloted: bool = False
+) -> Iterator[tuple[Scenario, Cost]]:
     """Yield each scenario with its estimated cost.
 
     Pilot trials run for only a few cluster sizes of each policy, and the other sizes are
-    interpolated.
+    interpolated. Small trials get a pilot only if `is_piloted` is true.
     """
     pilots: dict[str, Traffic] = {}
     large: dict[str, dict[int, list[Scenario]]] = defaultdict(dict)
     for scenario in scenarios:
-        if _needs_pilot(scenario):
+        if is_piloted or _needs_pilot(scenario):
             large[scenario.policy].setdefault(scenario.nodes, []).append(scenario)
         else:
             yield scenario, estimate_cost(scenario, pilots)
@@ -149,7 +188,7 @@ def _estimate_costs(scenarios: Sequence[Scenario]) -> Iterator[tuple[Scenario, C
         sizes = sorted(by_size)
         steps = MOST_PILOTED_SIZES - 1
         piloted = {sizes[step * (len(sizes) - 1) // steps] for step in range(steps + 1)}
-        known = {size: [_find_traffic(it, pilots) for it in by_size[size]] for size in piloted}
+        known = {size: [_run_pilot(it, pilots) for it in by_size[size]] for size in piloted}
         for size, group in by_size.items():
             traffic = known.get(size) or [_interpolate_traffic(known, size)] * len(group)
             yield from zip(group, map(_add_up_cost, group, traffic))
@@ -211,10 +250,17 @@ def _find_traffic(scenario: Scenario, pilots: dict[str, Traffic]) -> Traffic:
     A large scenario is measured with a pilot trial, whose result is cached in `pilots`. A small
     scenario gets typical values.
     """
+    return _run_pilot(scenario, pilots) if _needs_pilot(scenario) else _usual_traffic(scenario)
+
+
+def _usual_traffic(scenario: Scenario) -> Traffic:
     replicas = len(scenario.placement("k0"))
-    usual = Traffic(scenario.nodes * USUAL_IDLE_MESSAGES * MESSAGE_S, replicas * MESSAGE_S)
-    if not _needs_pilot(scenario):
-        return usual
+    return Traffic(scenario.nodes * USUAL_IDLE_MESSAGES * MESSAGE_S, replicas * MESSAGE_S)
+
+
+def _run_pilot(scenario: Scenario, pilots: dict[str, Traffic]) -> Traffic:
+    """Return the traffic that a pilot trial of `scenario` measures, or that `pilots` already has."""
+    usual = _usual_traffic(scenario)
     pilot = _build_pilot(scenario)
     key = pilot.digest()
     if key not in pilots:

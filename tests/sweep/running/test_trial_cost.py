@@ -11,7 +11,11 @@ import capray
 from capray.errors import InputError
 from capray.policies.abd.replica import Abd
 from capray.sweep.running import trial_cost
-from capray.sweep.running.trial_cost import estimate_cost, warn_about_large_trials
+from capray.sweep.running.trial_cost import (
+    estimate_cost,
+    warn_about_large_trials,
+    warn_if_slow_on_actors,
+)
 
 PARTITION = {"shape": "majority", "at": "10s", "for": "30s"}
 
@@ -150,3 +154,13 @@ def test_the_estimate_includes_the_wait_for_clients_with_a_low_rate():
 
     assert memory(1, True) > 3 * memory(1, False)
     assert memory(60, True) == memory(60, False)
+
+
+@pytest.mark.parametrize(
+    ("trials", "cpus", "is_slow"), [(10, 2, False), (1000, 2, True), (1000, 200, False)]
+)
+def test_tasks_are_recommended_if_the_actors_will_need_minutes(trials, cpus, is_slow):
+    found = notes_of(warn_if_slow_on_actors, [scenario("etcd", 5)] * trials, (), cpus, 1)
+    assert ["--engine tasks gives the same results sooner" in it for it in found] == [
+        True
+    ] * is_slow
