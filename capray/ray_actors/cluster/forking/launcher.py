@@ -29,6 +29,19 @@ def die_with_parent() -> None:
         ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, SIGKILL)
 
 
+def die_when_pipe_closes(read_end: int) -> None:
+    """Let Linux kill this process when the pipe's other end closes, whatever the process is doing.
+
+    Unlike `die_with_parent`, this does not depend on the thread that has started the process.
+    """
+    if sys.platform == "linux":
+        import fcntl
+
+        fcntl.fcntl(read_end, fcntl.F_SETOWN, os.getpid())
+        fcntl.fcntl(read_end, fcntl.F_SETSIG, SIGKILL)
+        fcntl.fcntl(read_end, fcntl.F_SETFL, os.O_ASYNC)
+
+
 def run_forked_worker() -> bool:
     """Ask the fork server for a worker, and stay alive until that worker ends.
 
