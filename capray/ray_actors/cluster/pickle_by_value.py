@@ -1,30 +1,48 @@
-"""Send a user's own classes and functions to workers that cannot import them.
+"""Send a user's own classes and functions to workers, so that each worker has one copy of each.
 
-Pickle refers to a class by its module and name, which fails for a policy that is defined in a
-notebook or in a script. This module pickles such code by value, together with all the user's code
-that it needs. capray's own code, installed packages and the modules that a cluster has received as
-files (`sent_files.py`) travel by name. Importing the module changes how every `Scenario` is
-pickled, so that its policy and its custom faults go along.
+With two copies of a class, every `is`, `==` and `isinstance` between them would be false. A worker
+gets a second copy if it receives a class by value and also imports the class's module, as a cached
+function or an import inside a handler makes it do. Whatever a worker can import therefore travels by
+name: capray's own code, installed packages, the modules that a cluster has received as files
+(`sent_files.py`), and those that the worker finds on the driver's disk (`module_snapshots.py`).
+
+The rest is pickled by value, such as a policy in a notebook or a script. If that includes classes of
+a module, the worker gets a stand-in for the module, which has only what was sent.
+
+Importing this module changes how every `Scenario` is pickled, so that its policy and its custom
+faults go along.
 """
 
 import copyreg
 import pickle
+import secrets
 import sys
 from annotationlib import Format, get_annotations
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from functools import cache, lru_cache, partial
 from io import BytesIO
 from threading import RLock
-from types import FunctionType
-from typing import Any, Final, TypeAliasType, get_type_hints
+from types import FunctionType, ModuleType
+from typing import Any, Final, NamedTuple, TypeAliasType, get_type_hints
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 import msgspec
 
 from capray.common.module_loads import count_edits
 from capray.errors import InputError, print_note
+from capray.ray_actors.cluster.module_snapshots import (
+    ModuleSnapshot,
+    Variable,
+    import_same_modules,
+    list_variables,
+    restore_assignments,
+    take_snapshots,
+)
+from capray.replica.user_modules import MAIN
 from capray.scenario.fault_kinds import KINDS, RECEIVED, kind_named, load_user_fault_kind
 from capray.scenario.scenario import VALIDATED, Scenario
-from capray.user_files.module_files import is_user_module
+from capray.user_files.module_files import is_user_module, loaded_user_modules
 from capray.user_files.sent_files import Delivery, current_delivery
 
 STRUCT: Final = type(msgspec.Struct)
@@ -33,12 +51,23 @@ FIELD: Final = {  # Maps each argument of `msgspec.field` to its attribute in a 
     "default": "default",
     "default_factory": "default_factory",
 }
+CACHED_FUNCTION: Final = type(cache(print))
+THIS_PROCESS: Final = secrets.token_hex(8)
+# Each job takes the values of its modules' variables along, unless they are larger than this.
+MOST_VALUE_BYTES: Final = 100_000
 _pickles_by_definition: dict[Any, bytes] = {}
 _pickling = RLock()  # The threads of a process pool pickle too, and cloudpickle's state is global.
 _delivery = Delivery()  # What the workers had when those pickles were made.
 _noted_obstacles: set[str] = set()
 _versions: dict[object, object] = {}  # Each definition's latest pickle, and each file's content.
 _changes = 0  # How often an entry of `_versions` has been replaced.
+_imported_modules: set[str] = set()  # In a worker, the modules whose definitions came by name.
+# cloudpickle restores a class only once in a process. These two tables do the same for structs.
+_struct_ids: WeakKeyDictionary[type, str] = WeakKeyDictionary()
+_structs: WeakValueDictionary[str, type] = WeakValueDictionary()
+
+type Values = dict[Variable, Any]
+type Members = dict[str, dict[str, Any]]  # Classes and functions, by their modules and names.
 
 
 def pickle_user_definition(one: Any) -> bytes:
@@ -51,7 +80,7 @@ def pickle_user_definition(one: Any) -> bytes:
             own = is_user_module(sys.modules.get(one.__module__))
             if own:
                 discard_outdated_pickles()
-            pickled = _pickles_by_definition[one] = _pickle_by_value(one) if own else b""
+            pickled = _pickles_by_definition[one] = _pickle_both_ways(one) if own else b""
             _note_version(one, pickled)
         return pickled
 
@@ -158,36 +187,148 @@ def _restore_scenario(
 copyreg.pickle(Scenario, _reduce_scenario)
 
 
-def _pickle_by_value(definition: Any) -> bytes:
-    from ray import cloudpickle
+class _Parcel(NamedTuple):
+    """A definition in two forms. Unpickling a parcel gives the definition.
 
-    user_modules = {
-        module.__name__: module
-        for module in list(sys.modules.values())
-        if module is not None
-        and module.__name__ not in _delivery.modules
-        and is_user_module(module)
-    }
-    user_modules.pop("__main__", None)  # cloudpickle always pickles `__main__` by value.
-    # The registration is global, so it must not outlast this call and change the user's own
-    # pickles.
-    for module in user_modules.values():
-        cloudpickle.register_pickle_by_value(module)
+    Each form is what `_dump_with_members` returns.
+
+    Attributes:
+        snapshots: The user's modules that the first form needs.
+        by_name: The form that names those modules, and has the values of their variables.
+        by_value: The form with their code, or the reason why that cannot be pickled.
+    """
+
+    sender: str
+    snapshots: list[ModuleSnapshot]
+    by_name: bytes
+    by_value: bytes | str
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _open_parcel, tuple(self)
+
+
+def _open_parcel(
+    sender: str, snapshots: list[ModuleSnapshot], by_name: bytes, by_value: bytes | str
+) -> Any:
+    if sender == THIS_PROCESS:  # The sender's own modules must stay as they are.
+        return _load_form(by_name or by_value)[0]
+    if by_name and import_same_modules(snapshots):
+        definition, values, members = _load_form(by_name)
+        if restore_assignments(snapshots, values):
+            _imported_modules.update(snapshot.name for snapshot in snapshots)
+            _publish_members(members)
+            return definition
+    definition, _, members = _load_form(by_value)
+    _publish_members(members)
+    return definition
+
+
+def _load_form(form: bytes | str) -> tuple[Any, Values, Members]:
+    if isinstance(form, str):
+        raise InputError(form)
+    stream = pickle.Unpickler(BytesIO(form))
+    definition, values = stream.load()
+    return definition, values, stream.load()
+
+
+def _publish_members(members_by_module: Members) -> None:
+    """Make the classes that have come by value the ones that an import of their module finds."""
+    # A worker may look a policy up by its name, for example in a changed copy of a scenario.
+    vars(sys.modules[MAIN]).update(members_by_module.pop(MAIN))
+    for name, members in members_by_module.items():
+        if name in _imported_modules:
+            raise InputError(
+                f"A worker can import {name}, but not all the code that uses it, so it would get "
+                "two copies of that module's classes. Use --engine local instead."
+            )
+        if not isinstance(sys.modules.get(name), _StandIn):
+            sys.modules[name] = _StandIn(name)
+        vars(sys.modules[name]).update(members)
+
+
+class _StandIn(ModuleType):
+    """A module whose classes have come by value, and which must thus not be imported as well."""
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):  # Python and libraries probe every module for such names.
+            raise AttributeError(name)
+        raise InputError(
+            f"This worker has the classes of {self.__name__} without its file, so it lacks "
+            f"{self.__name__}.{name}. Import that name at the top of your file, or use --engine local."
+        )
+
+
+def _pickle_both_ways(definition: Any) -> bytes:
+    """Pickle a definition by value, and also by name for the workers that see the driver's files."""
+    by_value: bytes | str
+    loaded = loaded_user_modules()
     try:
-        written = BytesIO()
-        pickler = _struct_pickler_class()(written)
-        pickler.modules_seen = set()
-        pickler.dump(definition)
+        pickler = _new_pickler(_delivery.modules, loaded)
+        by_value = _dump_with_members(pickler, definition, {})
+        _note_modules_sent_by_value(pickler.modules_seen & pickler.by_value.keys())
+    except InputError as error:
+        by_value = str(error)
+    # On a cluster that has received the user's files, the workers import those instead.
+    snapshots = [] if _delivery.modules else _snapshot_needed_modules(definition)
+    if not snapshots:
+        if isinstance(by_value, str):
+            raise InputError(by_value)
+        return pickle.dumps(_Parcel(THIS_PROCESS, [], b"", by_value))
+    importable = {snapshot.name for snapshot in snapshots}
+    values: Values = {}
+    for snapshot in (it for it in snapshots if it.source):
+        _note_version((snapshot.name,), snapshot)
+        for variable, value in list_variables(snapshot.name):
+            with suppress(Exception):  # A worker that needs this value takes the other form.
+                probe = _new_pickler(importable, loaded)
+                probe.dump(value)
+                if probe.written.tell() <= MOST_VALUE_BYTES:
+                    values[variable] = value
+    by_name = _dump_with_members(_new_pickler(importable, loaded), definition, values)
+    return pickle.dumps(_Parcel(THIS_PROCESS, snapshots, by_name, by_value))
+
+
+def _snapshot_needed_modules(definition: Any) -> list[ModuleSnapshot]:
+    """Describe the user's modules that a definition, or the script's code behind it, refers to."""
+    loaded = loaded_user_modules()
+    pickler = _new_pickler(loaded, loaded)
+    _dump_definition(pickler, definition, {})
+    return take_snapshots(pickler.modules_seen & loaded.keys())
+
+
+def _dump_with_members(pickler: Any, definition: Any, values: Values) -> bytes:
+    """Pickle a definition with `values`, and then the names of the parts that went by value."""
+    _dump_definition(pickler, definition, values)
+
+    def list_pickled(module: str) -> dict[str, Any]:
+        return {
+            name: it for name, it in vars(sys.modules[module]).items() if id(it) in pickler.seen
+        }
+
+    members = {MAIN: {name: it for name, it in list_pickled(MAIN).items() if isinstance(it, type)}}
+    for module in pickler.modules_seen & pickler.by_value.keys():
+        seen = list_pickled(module)
+        has_class = any(isinstance(it, type) and it.__module__ == module for it in seen.values())
+        # A worker may load a built-in script itself, whose private name no import uses.
+        if has_class and not module.startswith("_capray"):
+            members[module] = seen
+    pickler.dump(members)
+    return bytes(pickler.written.getvalue())
+
+
+def _dump_definition(pickler: Any, definition: Any, values: Values) -> None:
+    try:
+        pickler.dump((definition, values))
     except (pickle.PicklingError, TypeError, AttributeError) as error:
         name = f"{definition.__module__}:{definition.__qualname__}"
         raise InputError(
             f"{name!r} cannot go to another process ({error}). Use --engine local instead."
         ) from None
-    finally:
-        for module in user_modules.values():
-            cloudpickle.unregister_pickle_by_value(module)
-    _note_modules_sent_by_value(pickler.modules_seen & user_modules.keys())
-    return written.getvalue()
+
+
+def _new_pickler(importable: Collection[str], loaded: Mapping[str, ModuleType]) -> Any:
+    """Return a pickler that sends `__main__` and the modules `loaded` by value, except `importable`."""
+    return _pickler_class()(importable, loaded)
 
 
 def _note_modules_sent_by_value(modules: set[str]) -> None:
@@ -199,10 +340,10 @@ def _note_modules_sent_by_value(modules: set[str]) -> None:
         )
 
 
-def _can_workers_import(kind: Any, name: str) -> bool:
-    """Return whether a worker finds a class or a type alias in its module under the dotted `name`."""
+def _can_workers_import(kind: Any, name: str, importable: Collection[str]) -> bool:
+    """Return whether a worker finds a class, a function or a type alias in its module under the dotted `name`."""
     found = sys.modules.get(kind.__module__)
-    if kind.__module__ not in _delivery.modules:
+    if kind.__module__ not in importable:
         return not is_user_module(found)
     for part in name.split("."):
         found = getattr(found, part, None)
@@ -210,19 +351,46 @@ def _can_workers_import(kind: Any, name: str) -> bool:
 
 
 @cache
-def _struct_pickler_class() -> Any:
-    """Return a subclass of Ray's pickler that preserves the fields of msgspec struct classes."""
+def _pickler_class() -> Any:
+    """Return a subclass of Ray's pickler that also handles msgspec structs and cached functions."""
     from ray import cloudpickle
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
-        modules_seen: set[str]  # The modules of the classes and functions that were pickled.
+        def __init__(self, importable: Collection[str], loaded: Mapping[str, ModuleType]) -> None:
+            self.written = BytesIO()
+            super().__init__(self.written)
+            self.importable = importable
+            self.by_value = {name: loaded[name] for name in loaded if name not in importable}
+            self.seen: set[int] = set()  # The ids of the pickled classes and functions.
+            self.modules_seen: set[str] = set()
+
+        def dump(self, obj: Any) -> None:
+            # The registration is global, so it must not outlast this call and change the user's own
+            # pickles.
+            for module in self.by_value.values():
+                cloudpickle.register_pickle_by_value(module)
+            try:
+                super().dump(obj)
+            finally:
+                for module in self.by_value.values():
+                    cloudpickle.unregister_pickle_by_value(module)
+
+        def must_copy(self, obj: Any, name: str) -> bool:
+            return not _can_workers_import(obj, name, self.importable)
 
         def reducer_override(self, obj: Any) -> Any:
-            if isinstance(obj, (type, FunctionType)):
+            if isinstance(obj, (type, FunctionType, CACHED_FUNCTION)):
+                self.seen.add(id(obj))
                 self.modules_seen.add(obj.__module__)
-            if isinstance(obj, STRUCT) and not _can_workers_import(obj, obj.__qualname__):
+            if isinstance(obj, Scenario):  # Its policy may be the definition that is being pickled.
+                return obj.__reduce__()
+            if isinstance(obj, ModuleType):
+                self.modules_seen.add(obj.__name__)
+            if isinstance(obj, CACHED_FUNCTION) and self.must_copy(obj, obj.__qualname__):
+                return _restore_cached_function, (obj.__wrapped__, obj.cache_parameters())
+            if isinstance(obj, STRUCT) and self.must_copy(obj, obj.__qualname__):
                 return _reduce_struct_class(obj)
-            if isinstance(obj, TypeAliasType) and not _can_workers_import(obj, obj.__name__):
+            if isinstance(obj, TypeAliasType) and self.must_copy(obj, obj.__name__):
                 make = partial(TypeAliasType, type_params=obj.__type_params__)
                 return make, (obj.__name__, obj.__value__)
             if isinstance(obj, msgspec.Meta):
@@ -236,6 +404,10 @@ def _struct_pickler_class() -> Any:
             return super().reducer_override(obj)
 
     return Pickler
+
+
+def _restore_cached_function(function: Any, parameters: dict[str, Any]) -> Any:
+    return lru_cache(**parameters)(function)
 
 
 def _reduce_struct_class(struct: Any) -> tuple[Any, ...]:
@@ -269,11 +441,14 @@ def _reduce_struct_class(struct: Any) -> tuple[Any, ...]:
         and (name[:2] != "__" or isinstance(value, FunctionType))
     }
     first = {name: rest.pop(name) for name in ("__post_init__",) if name in rest}
-    made = (struct.__name__, fields, struct.__bases__, struct.__module__, first, options)
+    identity = _struct_ids.setdefault(struct, secrets.token_hex(8))
+    _structs[identity] = struct
+    made = (identity, struct.__name__, fields, struct.__bases__, struct.__module__, first, options)
     return _restore_struct_class, made, rest, None, None, _set_class_attributes
 
 
 def _restore_struct_class(
+    identity: str,
     name: str,
     fields: Any,
     bases: tuple[type, ...],
@@ -284,9 +459,10 @@ def _restore_struct_class(
     definitions = [
         (*declaration, msgspec.field(**field_options)) for declaration, field_options in fields
     ]
-    return msgspec.defstruct(
+    struct = msgspec.defstruct(
         name, definitions, bases=bases, module=module, namespace=namespace, **options
     )
+    return _structs.setdefault(identity, struct)
 
 
 def _set_class_attributes(struct: type, rest: dict[str, Any]) -> None:

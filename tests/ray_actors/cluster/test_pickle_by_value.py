@@ -1,8 +1,10 @@
 """A policy that only this process can import goes along with its scenario."""
 
+import importlib
 import pickle
 import subprocess
 import sys
+import threading
 from typing import Annotated, Any
 
 import msgspec
@@ -11,6 +13,7 @@ from support.contention import contended
 
 from capray.errors import InputError
 from capray.policies import load
+from capray.ray_actors.cluster import pickle_by_value
 from capray.ray_actors.cluster.pickle_by_value import pickle_user_definition
 from capray.scenario.scenario import Scenario
 from capray.simulation.trial import simulate
@@ -63,10 +66,12 @@ def scenario(tmp_path, monkeypatch):
 
 @pytest.mark.extended
 @pytest.mark.slow
-def test_pickled_policy_gives_the_same_digest_in_a_process_without_its_source(scenario):
+def test_pickled_policy_gives_the_same_digest_in_a_process_without_its_source(scenario, tmp_path):
+    sent = pickle.dumps(scenario)
+    (tmp_path / "beside.py").unlink()
     there = subprocess.run(
         [sys.executable, "-c", ELSEWHERE],
-        input=pickle.dumps(scenario),
+        input=sent,
         capture_output=True,
         check=True,
     )
@@ -90,10 +95,13 @@ def test_built_in_policies_are_pickled_by_name():
     )
 
 
-def test_unpicklable_policy_raises_a_one_line_error(scenario):
-    scenario.policy_class.door = (line for line in "ab")
-    with pytest.raises(InputError, match="'beside:Gossip' cannot go to another process") as caught:
-        pickle.dumps(scenario)
+def test_unpicklable_policy_raises_a_one_line_error():
+    class Local(load("abd")):
+        __module__ = "__main__"
+        door = (line for line in "ab")
+
+    with pytest.raises(InputError, match="Local' cannot go to another process") as caught:
+        pickle_user_definition(Local)
     assert "\n" not in str(caught.value)
 
 
@@ -111,10 +119,91 @@ def test_msgspec_struct_keeps_its_fields_and_constraints_after_pickling():
         what: tuple[str, ...] = ()
         more: dict[str, Any] = {}
 
-    from capray.ray_actors.cluster.pickle_by_value import unpickle_user_definition
-
-    again: Any = unpickle_user_definition(pickle_user_definition(Told))
-    assert again(at_us=3) != Told(at_us=3) and repr(again(at_us=3)) == repr(Told(at_us=3))
+    sent = pickle_user_definition(Told)
+    assert pickle.loads(sent) is Told
+    pickle_by_value._structs.clear()  # A worker does not know the class yet.
+    again: Any = pickle.loads(sent)
+    assert again is not Told
+    assert again is pickle.loads(sent)
+    assert repr(again(at_us=3)) == repr(Told(at_us=3))
     assert msgspec.structs.fields(again) == msgspec.structs.fields(Told)
     with pytest.raises(msgspec.ValidationError, match="at_us"):
         msgspec.convert({"at_us": -1}, again)
+
+
+RULES = """
+import enum, functools, threading
+import capray.policies
+
+MISSING = object()
+LOCK = threading.Lock()
+LIMIT = 1
+USUAL = capray.Scenario(policy="rules:Store")
+
+class Role(enum.Enum):
+    LEADER = 1
+
+class Store(capray.policies.load("abd")):
+    FANOUT = 1
+
+@functools.cache
+def is_leader(role):
+    return role is Role.LEADER
+
+def choose():
+    return "original"
+
+def look(marker=MISSING):
+    with LOCK:
+        return is_leader(Role.LEADER), marker is MISSING, LIMIT, Store.FANOUT, choose()
+
+def import_late():
+    from rules import Role as Imported
+    return Imported is Role, is_leader(Imported.LEADER)
+
+def import_unsent():
+    from rules import LIMIT
+    return Role.LEADER
+"""
+
+
+@pytest.fixture
+def rules(tmp_path, monkeypatch):
+    (tmp_path / "rules.py").write_text(RULES)
+    monkeypatch.syspath_prepend(str(tmp_path))
+    yield importlib.import_module("rules")
+    del sys.modules["rules"]
+    load.cache_clear()
+
+
+def call_elsewhere(*pickles):
+    """Unpickle functions in another process, and return what calling the last one prints."""
+    code = "import pickle, sys; print([*map(pickle.loads, pickle.load(sys.stdin.buffer))][-1]())"
+    sent = pickle.dumps(pickles)
+    done = subprocess.run(
+        [sys.executable, "-c", code], input=sent, capture_output=True, check=False
+    )
+    return (done.stdout or done.stderr).decode().splitlines()[-1]
+
+
+def test_a_module_goes_by_name_with_the_values_that_a_script_has_assigned(rules):
+    rules.LIMIT = 2
+    rules.Store.FANOUT = 3
+    rules.choose = lambda: "replaced"
+    assert call_elsewhere(pickle_user_definition(rules.look)) == "(True, True, 2, 3, 'replaced')"
+
+
+@pytest.mark.extended
+def test_an_edited_module_goes_by_value_and_is_not_imported_as_well(rules, tmp_path):
+    (tmp_path / "rules.py").write_text(RULES + "EDITED = True")
+    assert call_elsewhere(pickle_user_definition(rules.import_late)) == "(True, True)"
+    assert "lacks rules.LIMIT" in call_elsewhere(pickle_user_definition(rules.import_unsent))
+    assert "cannot go to another process" in call_elsewhere(pickle_user_definition(rules.look))
+
+
+@pytest.mark.extended
+def test_a_worker_refuses_a_copy_of_a_module_that_it_has_imported(rules):
+    by_name = pickle_user_definition(rules.look)
+    rules.LIMIT = threading.Lock()
+    by_value = pickle_user_definition(rules.import_late)
+    assert "two copies of that module's classes" in call_elsewhere(by_name, by_value)

@@ -4,6 +4,7 @@ import multiprocessing
 import os
 import subprocess
 import sys
+import threading
 import time
 
 import psutil
@@ -34,9 +35,9 @@ def values(pool, function, *calls):
     return [value for _, value in sorted(pool.run(function, calls))]
 
 
-def run_script(folder, text, **options):
+def run_script(folder, text, *flags, **options):
     (folder / "script.py").write_text(PREAMBLE + text)
-    command = [sys.executable, "-P", "script.py"]
+    command = [sys.executable, *flags, "-P", "script.py"]
     return subprocess.run(
         command, cwd=folder, capture_output=True, text=True, check=False, **options
     )
@@ -55,6 +56,38 @@ def test_an_exception_arrives_at_once_and_leaves_the_pool_usable(pool):
     with pytest.raises(ValueError, match="non-negative"):
         values(pool, time.sleep, (600,), (-1,))
     assert values(pool, abs, (-1,), (-2,)) == [1, 2]
+
+
+class TwoArguments(Exception):
+    def __init__(self, node, reason):
+        super().__init__(f"node {node} {reason}")
+
+
+def raise_with_two_arguments():
+    raise TwoArguments(3, "is odd")
+
+
+def raise_with_lock():
+    raise ValueError("is odd", threading.Lock())
+
+
+@pytest.mark.parametrize("function", [raise_with_two_arguments, raise_with_lock])
+def test_an_exception_that_does_not_survive_pickling_keeps_its_text(pool, function):
+    with pytest.raises(TrialsFailed, match="raised (TwoArguments|ValueError): .*is odd"):
+        values(pool, function, (), ())
+
+
+def test_the_workers_outlive_the_thread_that_started_them(pool):
+    thread = threading.Thread(target=values, args=(pool, abs, (-1,), (-2,)))
+    thread.start()
+    thread.join()
+    assert values(pool, time.sleep, (0.2,), (0.2,)) == [None, None]
+
+
+def test_the_workers_get_the_interpreters_flags(tmp_path):
+    text = "flags = \"(flags := __import__('sys').flags).optimize, flags.isolated\"\n"
+    text += "print({value for _, value in pool.run(eval, [(flags, {})] * 2)})"
+    assert run_script(tmp_path, text, "-O", "-I").stdout == "{(1, 1)}\n"
 
 
 def test_the_death_of_a_worker_is_reported(pool):
