@@ -20,6 +20,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from capray.common.import_guard import SOURCES
 from capray.common.written_files import has_reserved_name, install_draft, keep_users_file
 from capray.errors import InputError, invalid_value, quote, warn_input
 
@@ -130,11 +131,11 @@ def temporary_folder(parent: Path) -> Iterator[Path]:
 
 
 def remove_temporary_files(folder: Path) -> None:
-    """Delete the temporary files that killed writers left in `folder`.
+    """Delete the temporary files that killed writers left in `folder` and in its `sources/`.
 
     The caller must hold a lock that keeps other writers out of the folder.
     """
-    for path in folder.glob(TEMPORARY):
+    for path in [*folder.glob(TEMPORARY), *folder.glob(f"{SOURCES}/**/{TEMPORARY}")]:
         if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path, ignore_errors=True)
         else:

@@ -66,11 +66,11 @@ def _adopt(results: ResultsWriter, rerun: ResultsWriter) -> None:
         and not describe_spec_change(stored, wanted, may_grow=True)
         and not explain_edited_code(directory, stored, wanted)
     )
+    stamp_rows(directory, wanted, (results if is_confirmed else rerun).manifest_path.read_bytes())
     if is_equal:
         print_note("The new run has confirmed the stored rows.")
     else:
         _keep_and_say(results)
-    stamp_rows(directory, wanted, (results if is_confirmed else rerun).manifest_path.read_bytes())
     if is_confirmed:
         delete_folder(directory, RERUN)
     else:
