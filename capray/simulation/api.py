@@ -8,7 +8,12 @@ from capray.scenario.scenario import Scenario
 from capray.simulation import trial
 
 
-@explains_keywords({"policy": 'a dictionary, as in simulate({"policy": "etcd", "nodes": 3})'})
+@explains_keywords(
+    dict.fromkeys(
+        ("policy", "nodes", "settings", "faults", "workload", "duration", "zones", "link"),
+        'a dictionary, as in simulate({"policy": "etcd", "nodes": 3})',
+    )
+)
 def simulate(scenario: Scenario | dict[str, Any], seed: int = 0) -> Record:
     """Run one trial in the current process.
 

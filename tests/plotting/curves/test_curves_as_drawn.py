@@ -72,9 +72,12 @@ def test_each_metric_is_a_row_with_one_scale_and_each_line_follows_a_colorway():
 @pytest.mark.parametrize("x", ["duration", "lost_writes"])
 def test_a_metric_without_values_is_left_out_with_a_note(x):
     rows = [row | {METRICS[1]: None} for row in grid()]
-    with pytest.warns(InputWarning, match='omits "Stale reads"'):
+    with pytest.warns(InputWarning, match='omits "Stale reads during the partition"'):
         figure = capray.plot_curves(rows, metrics=METRICS[:2], x=x)
-    assert 'omits "Stale reads", for which no plotted trial has a value' in figure.caption
+    assert (
+        'omits "Stale reads during the partition", for which no plotted trial has a value'
+        in figure.caption
+    )
     assert "stale" not in figure.title.lower()
     with pytest.raises(capray.InputError, match="have values for"):
         capray.plot_curves(rows, metrics=METRICS[1], x=x)

@@ -148,7 +148,7 @@ def test_an_even_split_keeps_its_availability_if_the_metrics_name_sides(results,
 
 def test_uneven_splits_keep_a_row_for_each_side(results):
     curves = load_curves(results, x="duration", by="nodes", where={"nodes": [3, 5]})
-    assert [side.metric.title[14:] for side in curves.panels[0][0].drawn] == [
+    assert [side.metric.title.partition(", ")[2] for side in curves.panels[0][0].drawn] == [
         "minority side",
         "majority side",
     ]

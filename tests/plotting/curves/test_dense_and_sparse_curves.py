@@ -155,10 +155,14 @@ def test_a_figure_without_a_caption_names_the_period_of_a_fraction(metric, headi
     assert heading in figure.to_plotly().layout.annotations[0].text
 
 
-def test_no_heading_mentions_a_partition_that_no_trial_had():
-    rows = [trial(0, nodes=nodes) for nodes in (3, 5)]
+@pytest.mark.parametrize(
+    ("during", "period"), [(None, ", whole trial"), (0.5, " during the faults")]
+)
+def test_no_heading_mentions_a_partition_that_no_trial_had(during, period):
+    columns = {"availability": 0.9, "availability_during": during}
+    rows = [trial(0, nodes=nodes) | columns for nodes in (3, 5)]
     svg = capray.plot_curves(rows, metrics=["availability_during"], width=400)._repr_svg_()
-    assert ">Availability, whole trial<" in svg
+    assert f">Availability{period}<" in svg
 
 
 @pytest.mark.parametrize("overlay, panels", [(None, 1), (True, 1), (False, 9)])

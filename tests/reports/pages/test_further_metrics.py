@@ -72,8 +72,8 @@ def test_a_custom_metric_may_be_true_or_false_but_a_text_gets_no_figure() -> Non
 
 def test_a_single_point_compares_its_configurations_in_every_metric() -> None:
     figures = figures_of(section_of(trials("ab", (10,))))
-    assert list(figures)[:2] == ["Availability", "Lost writes"]
-    assert "Configuration, 10 s partition" in figures["Failover time for writes"]
+    assert list(figures)[:2] == ["Availability during the partition", "Lost writes"]
+    assert ">10 s partition" in figures["Failover time for writes"]
     assert not section_of(trials("a", (10,)))
 
 

@@ -69,8 +69,10 @@ def test_availability_comes_first_and_no_relative_change_displaces_it() -> None:
     rows = trials("a", "convergence_us", [9 * S], **dict.fromkeys(sides, 1.0), **harms)
     rows += trials("b", "convergence_us", [0], **dict.fromkeys(sides, 0.8), latency_p50_write_us=0)
     lines = opening(rows)
-    assert lines[4:6] == [f"Availability, {it} side 100% 80%" for it in ("minority", "majority")]
-    assert "Acknowledged writes lost 3 0" in lines[6:]
+    assert lines[4:6] == [
+        f"Availability during the partition, {it} side 100% 80%" for it in ("minority", "majority")
+    ]
+    assert "Lost writes 3 0" in lines[6:]
 
 
 def test_a_large_loss_of_availability_is_shown_beside_a_confirmed_change() -> None:
@@ -79,7 +81,7 @@ def test_a_large_loss_of_availability_is_shown_beside_a_confirmed_change() -> No
         rows.append(row | {"availability_during_majority": availability})
     lines = opening(rows)
     assert lines[0] == CONFIRMED
-    assert lines[4] == "Availability, majority side (not significant) 100% 50%"
+    assert lines[4] == "Availability during the partition, majority side (not significant) 100% 50%"
 
 
 def test_a_configuration_with_a_confirmed_change_is_not_headed_as_insignificant() -> None:
@@ -163,9 +165,7 @@ def test_a_bound_differs_only_from_the_values_that_it_excludes() -> None:
     assert list_rows(converging("a", [90] * 3) + never) == []
     at_least = trials("b", "lost_writes", [35] * 3, unsettled_loss=True)
     assert list_rows(trials("a", "lost_writes", [121] * 3) + at_least) == []
-    assert list_rows(trials("a", "lost_writes", [5] * 3) + at_least) == [
-        "Acknowledged writes lost 5 35+"
-    ]
+    assert list_rows(trials("a", "lost_writes", [5] * 3) + at_least) == ["Lost writes 5 35+"]
 
 
 def test_a_long_axis_keeps_the_values_that_differ_most() -> None:
