@@ -12,12 +12,12 @@ because a read at ONE asks a single replica and so finds nothing to repair. The 
 
 `--ablation` adds anti-entropy repair, and hint windows that are too short, under a usual workload.
 Each of 60 keys then has three replicas, and popular keys are still written for 20 s after the heal.
-After a quiet minute, every node reads every key, and what those reads repair does not count.
-Anti-entropy runs every 20 s here, whereas operators usually run it weekly.
+After a quiet minute, every node reads every key. A trial that only those reads repair does not count
+as converged. Anti-entropy runs every 20 s here, whereas operators usually run it weekly.
 
 The script's default engine is `actors`, so every trial runs with one Ray actor for each node, and
 all messages pass through a network actor, which applies the partition. Every engine gives identical
-results, and `--engine local` needs no Ray.
+results, and `--engine local` needs no Ray. The ablation is much faster with `--engine tasks`.
 """
 
 import sys
@@ -196,7 +196,9 @@ STUDY = capray.Study(
 if __name__ == "__main__":
     results = capray.run_sweep_script(STUDY, __doc__)
     if results.frame()["availability_write"].max():
-        plot = capray.plot_curves(results, results.path / "plot.html", metrics=METRICS, title=TITLE)
+        is_ablation = "repair-ablation" in results.manifest()["spec"]["name"]
+        metrics = [*METRICS, "divergence_final"] if is_ablation else METRICS
+        plot = capray.plot_curves(results, results.path / "plot.html", metrics=metrics, title=TITLE)
         print("Plot:", plot, file=sys.stderr)
     else:
         print("No write succeeded, so there is no repair to plot.", file=sys.stderr)

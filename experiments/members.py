@@ -196,8 +196,9 @@ def answer(results: capray.Results) -> str:
     sentences = [verdicts[harmful]]
     for order in harmful:
         names = avoidable.filter(order=order)["store"].unique(maintain_order=True)
+        names = ['"' + name + '"' for name in names]
         sentences.append(
-            f'Only "{order}" caused a write outage in some case of {"; ".join(names)}.'
+            f'Only "{order}" caused a write outage in some case of {", ".join(names)}.'
         )
     if unknown := len(outcomes.filter(outcome="unknown")):
         sentences.append(
@@ -248,7 +249,7 @@ STUDY = capray.Study(
     answer=answer,
     table=table,
     seeds={"ci": 1, "default": 5, "full": 20},
-    engine="tasks",  # The 270 long trials would take over five minutes with an actor for each node.
+    engine="tasks",  # The 270 long trials would take many minutes on node actors.
 )
 
 if __name__ == "__main__":

@@ -132,7 +132,7 @@ def answer(results: capray.Results) -> str:
             )
     writes = means.filter(metric="latency_p50_write").sort("mean")
     if len(writes) and not writes["mean"].has_nulls():
-        ends = [f"{it['text']} with {it['display_name']}" for it in writes.to_dicts()]
+        ends = [f'{it["text"]} with "{it["label"]}"' for it in writes.to_dicts()]
         span = f"ranged from {ends[0]} to {ends[-1]}" if ends[1:] else f"was {ends[0]}"
         sentences.append(f"Without a partition, the median write latency {span}.")
     if len(shares):
@@ -155,7 +155,7 @@ STUDY = capray.Study(
     answer=answer,
     table=table,
     seeds={"ci": 3, "default": 8, "full": 40},
-    engine="tasks",  # The 512 trials would take over ten minutes with an actor for each node.
+    engine="tasks",  # The 512 trials would take many minutes on node actors.
 )
 
 if __name__ == "__main__":

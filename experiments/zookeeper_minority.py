@@ -45,7 +45,7 @@ SILENCE_US = 1_000_000  # A server that has served no read for this long has sto
 SERVES = "minority_serves_us"
 METRICS = {
     SERVES: "Minority serves reads for",
-    "staleness_max": "Stalest read",
+    "staleness_max_ordered": "Stalest read",
     "failover_write": "Majority's first write after",
 }
 TITLE = "How long ZooKeeper takes to detect a network partition"
@@ -154,6 +154,7 @@ STUDY = capray.Study(
     answer=answer,
     table=table,
     seeds={"ci": 3, "default": 6, "full": 40},
+    engine="tasks",  # The 84 busy trials would take several minutes on node actors.
 )
 
 if __name__ == "__main__":

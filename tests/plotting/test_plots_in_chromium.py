@@ -41,7 +41,8 @@ TO_COPY = {
     "timeout_vs_failover": "",
     "two_nodes": "ci-two-nodes",
 }
-UNCHECKED = {"differential", "transactions"}  # One needs real servers, and the other has a table.
+# The first two scripts need real servers, the third writes no sweep, and the last has only a table.
+UNCHECKED = {"differential", "real_cluster_size", "pbs_staleness", "transactions"}
 MANIFESTS = sorted(_tracked_manifests(RESULTS) or RESULTS.glob("**/manifest.json"))
 
 
@@ -136,7 +137,7 @@ def test_a_phone_shows_the_drawing(figure, browser, tmp_path):
 
 
 def test_a_long_legend_fits_into_a_papers_column_and_leaves_room_for_the_plot(browser, tmp_path):
-    figure = figures(capray.Results(RESULTS / "ci-redis-failover"))["redis_failover"]
+    figure = @@
     picture = lay_out_picture(adapt_for_paper(figure, 252), PictureFormat(252))
     page = tmp_path / "column.html"
     page.write_text(figure_page_text("", embed_plot("column", picture)), encoding="utf-8")
