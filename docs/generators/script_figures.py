@@ -25,9 +25,16 @@ from generators.message_dots import MessageOutcomes, draw_messages
 REAL = ROOT / "results/real"
 REPLICAS = 3
 REPLICAS_NEEDED = {"Cassandra ONE, RF=3": 1, "Cassandra QUORUM, RF=3": 2}
-CLOSED_FORM = CurveLine(
-    "Closed form", "Closed form", LineStyle(COLOURS["black"], "square-open", "dot")
-)
+CLOSED_FORM = "Closed form"
+STYLES = {
+    by_cluster_size.ZONE: LineStyle(COLOURS["blue"], "circle", "solid"),
+    by_cluster_size.THIRD: LineStyle(COLOURS["wine"], "diamond", "solid"),
+    by_cluster_size.ZONE + by_cluster_size.ALL_HOSTS: LineStyle(COLOURS["blue"], "circle", "dash"),
+    by_cluster_size.THIRD + by_cluster_size.ALL_HOSTS: LineStyle(
+        COLOURS["wine"], "diamond", "dash"
+    ),
+    CLOSED_FORM: LineStyle(COLOURS["black"], "square-open", "dot"),
+}
 SIZES_CAPTION = (
     "Simulated clusters in three zones. The lines join means of {seeds} seeds with 95% confidence "
     "intervals. The leader's third consists of the leader and random other nodes. MySQL, Patroni and "
@@ -78,17 +85,17 @@ def size_curves(results: Results) -> Curves:
         if needed := REPLICAS_NEEDED.get(deployment):
             side = column.rpartition("_")[2]
             values = (closed_form(side, int(it.tick.position), needed) for it in third)
-            points[CLOSED_FORM.label] = [
+            points[CLOSED_FORM] = [
                 point._replace(estimate=Estimate(value, None, None, len(point.trials)))
                 for point, value in zip(third, values)
             ]
-            axis = axis._replace(trials={**axis.trials, CLOSED_FORM.label: {}})
+            axis = axis._replace(trials={**axis.trials, CLOSED_FORM: {}})
         return panel._replace(axis=axis, points=points, real_points=markers, singles={})
 
     seeds = results.frame()["seed"].n_unique()
     return curves._replace(
         panels=[[extend(panel) for panel in row] for row in curves.panels],
-        series=[*curves.series, CLOSED_FORM],
+        series=[CurveLine(labels.get(it, it), it, style) for it, style in STYLES.items()],
         caption=SIZES_CAPTION.format(seeds=seeds, servers=name_real_servers(real)),
         plot_height=120,
     )

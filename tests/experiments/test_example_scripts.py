@@ -13,7 +13,7 @@ from generators.experiments_index import TO_COPY
 from support.script_runs import plan
 
 import capray
-from capray.addons.builtin_studies.partition_sweep import build_partition_sweep
+from capray.addons.partition_sweep import build_partition_sweep
 from capray.commands import execute_sweep
 from capray.sweep.grid import build_trial_scenario, points
 

@@ -6,6 +6,7 @@ import runpy
 import shutil
 import sys
 
+import plotly.express as px
 import pytest
 from generators import chromium
 from generators.chromium import CHROMIUM, open_browser
@@ -23,7 +24,6 @@ from capray.reports.export.files import PictureFormat, lay_out_picture
 from capray.reports.export.paper_fit import adapt_for_paper
 from capray.reports.pages.html import embed_plot, figure_page_text
 from capray.sweep.study_framework.scripts import scripts
-from capray.sweep.study_framework.study import figures
 
 pytestmark = [
     pytest.mark.extended,
@@ -137,7 +137,9 @@ def test_a_phone_shows_the_drawing(figure, browser, tmp_path):
 
 
 def test_a_long_legend_fits_into_a_papers_column_and_leaves_room_for_the_plot(browser, tmp_path):
-    figure = @@
+    losses = capray.Results(RESULTS / "ci-redis-failover").summary("lost_writes")
+    figure = px.line(losses, x="duration_s", y="mean", color="display_name")
+    figure.update_layout(legend={"orientation": "h", "title": None})
     picture = lay_out_picture(adapt_for_paper(figure, 252), PictureFormat(252))
     page = tmp_path / "column.html"
     page.write_text(figure_page_text("", embed_plot("column", picture)), encoding="utf-8")
