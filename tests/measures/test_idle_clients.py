@@ -70,23 +70,18 @@ def crash_brokers(faults, seed=0, **workload):
 
 
 @pytest.mark.slow
-def test_the_idle_time_of_a_topic_partition_violates_no_limit():
+def test_idle_topic_partitions_recover_with_those_that_were_struck_alike():
     crash = [(0, "10s", "40s")]
     dense, sparse = crash_brokers(crash, rate=20, keys=3), crash_brokers(crash)
     failover, bounds = read(dense, "write_outage_us"), read(sparse, "write_outage_us")
-    assert failover.kind is Kind.EXACT and failover.high < 15 * S
-    assert 0 < bounds.low < failover.high and bounds.high > 20 * S
-    limit = parse_constraint("write_outage<=15s")
-    assert not limit.is_violated_by(sparse) and "prove an outage of only" in limit.why_unknown(
-        sparse
-    )
-    assert parse_constraint("write_outage<=500ms").is_violated_by(sparse)
+    assert failover.kind is Kind.EXACT
+    assert failover.high - 2 * S < bounds.low <= bounds.high < failover.high + 2 * S
 
 
 @pytest.mark.slow
 def test_an_outage_of_shards_is_endless_only_if_they_still_fail_at_the_end():
     recovers = crash_brokers([(0, "3s", "20s"), (1, "20s", "40s")], seed=2, rate=2)
-    assert read(recovers, "write_outage_us").kind is Kind.UNKNOWN
+    assert read(recovers, "write_outage_us").high < 25 * S
     scenario = {"policy": "cassandra", "nodes": 5, "settings": {"replication_factor": 1}}
     scenario |= {"faults": [{"kind": "crash-process", "nodes": [0], "at": "2s"}], "duration": "30s"}
     assert read(measure(simulate(scenario)), "write_outage_us").kind is Kind.NEVER_ENDED
@@ -96,17 +91,18 @@ def test_an_outage_of_shards_is_endless_only_if_they_still_fail_at_the_end():
     ("requests", "is_unresolved"),
     [
         ([(38, 0.01)], True),
-        ([(12, None), (38, 0.01)], False),
-        ([(36, 2.01)], False),
+        ([(12, None), (38, 0.01)], True),
+        ([*((at, None) for at in range(10, 38)), (38, 0.01)], False),
+        ([(11, 27.01)], False),
     ],
-    ids=["idle", "failed", "waited"],
+    ids=["idle", "failed once", "failed throughout", "waited"],
 )
 def test_an_idle_gap_leaves_a_limit_unconfirmed(requests, is_unresolved):
     row = measure_history(writes(*requests), CUT, 3)
     assert row["write_outage"] == 28_010_000
     assert row["outage_unresolved_write"] is is_unresolved
     assert LIMIT.is_violated_by(row) is not is_unresolved
-    assert ("rate is too low" in LIMIT.why_unknown(row)) is is_unresolved
+    assert bool(LIMIT.why_unknown(row)) is is_unresolved
     assert (LIMIT.worst_of([row]) is None) is is_unresolved
     expectation = judge("write_outage <= 5s", MeasuredRecord(None, row, ()))
     assert not expectation.holds

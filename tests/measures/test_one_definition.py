@@ -95,15 +95,19 @@ def test_conditions_summaries_and_comparisons_use_the_column_of_a_name(policy):
             assert judge(f"{name} <= {value}{unit}", seen).holds is False
             assert value_or_never(row, column) == NEVER
             continue
+        reading = read(row, column)
+        if reading.is_no_outage:  # The column keeps the longest pause between requests.
+            assert not parse_constraint(f"{name}<={reading.high}us").why_unknown(row), name
+            continue
         if is_unsettled(row, column):
             assert required.why_unknown(row), name
             assert not judge(f"{name} = {value!r}{unit}", seen).holds, name
         elif column == NODE_OUTAGE and row[NODE_GAP] > value:
             assert required.why_unknown(row), name
             assert not parse_constraint(f"{name}<={row[NODE_GAP]}us").why_unknown(row), name
-        elif read(row, column).kind is Kind.AT_MOST:
+        elif Doubt.SPARSE_REQUESTS in reading.doubts and reading.low < reading.high:
             assert required.why_unknown(row), name
-            assert not parse_constraint(f"{name}<={value!r}{unit}").why_unknown(row), name
+            assert not parse_constraint(f"{name}<={reading.high}us").why_unknown(row), name
         elif not (
             contradicting_column(row, column) or Doubt.NO_EVIDENCE in read(row, column).doubts
         ):
@@ -150,7 +154,12 @@ def test_a_frame_has_a_column_under_each_name_and_keeps_the_stored_one(policy, t
 @each_policy
 def test_plots_and_compare_use_the_column_of_a_name(policy):
     _, row, names = trial(policy)
-    names = {name: it for name, it in names.items() if read(row, it).kind is not Kind.UNKNOWN}
+    readings = {name: read(row, column) for name, column in names.items()}
+    names = {
+        name: it.column
+        for name, it in readings.items()
+        if it.kind is not Kind.UNKNOWN and not it.is_no_outage
+    }
     # Each column is doubled in the second trial, so that a reader of another column would show.
     first = {**row, **COORDINATES, "policy": policy}
     second = first | {column: 2 * row[column] for column in names.values()}

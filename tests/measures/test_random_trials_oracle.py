@@ -24,8 +24,17 @@ def test_the_metrics_follow_their_definitions(seed):
             assert (row["lost_writes"] or 0) >= oracle.lost_at_least(record["history"])
         if lost is not None:
             assert row["lost_writes"] == len(lost)
-            assert row["write_outage"] == oracle.outage(record, lost)
+            proven_us, possible_us = oracle.outage(record, lost)
+            assert row["write_outage"] == possible_us
+            if row["outage_lower_bound_write"] or (proven_us or 0) > oracle.S:
+                assert row["outage_lower_bound_write"] == max(proven_us, 1)
             if row["write_outage"] and oracle.is_undisturbed(record, lost):
                 assert row["outage_unresolved_write"]
+                assert row["outage_lower_bound_write"] == 0
             least, most = (max(us, bool(lost)) for us in oracle.rpo_bounds(record["history"], lost))
             assert least <= row["lost_write_time"] <= most
+            if lost and raw["policy"] not in (*oracle.LEADERLESS, "kafka"):
+                possible_us = oracle.longest_possible_rpo(record, lost)
+                assert row["loss_upper_bound"] >= possible_us
+                if len(record["faults"]) == 1:  # Another may strike a leader that gets no write.
+                    assert row["loss_upper_bound"] == possible_us

@@ -40,7 +40,8 @@ UNCHECKED = {
 }
 # Each test file has examples, or an oracle of its own, for these metrics.
 EXAMPLES = {
-    "measures/applications/test_logs_measured.py": "durable_write_outage lost_writes_seen consumer_lag",
+    "measures/applications/test_logs_measured.py": "durable_write_outage lost_writes_seen"
+    " consumer_lag lag_upper_bound",
     "measures/consistency/test_lost_writes_oracle.py": "unavailable_writes",
     "measures/consistency/test_metrics_inconsistency.py": "gamma linearizable",
     "measures/consistency/test_metrics_versions.py": "bytes_per_op fault_touched_nothing messages",
@@ -53,6 +54,7 @@ EXAMPLES = {
     "measures/service/test_members_measured.py": "moved_bytes catch_up_time no_quorum failures_tolerated",
     "measures/service/test_outages_of_random_groups.py": "outage_lower_bound",
     "measures/test_idle_clients.py": "outage_unresolved outage_of_shard recovery_unresolved",
+    "measures/test_sparse_requests.py": "loss_upper_bound outage_lacks_upper_bound",
     "measures/test_loss_since_start.py": "loss_reaches_start",
     "summaries/sweep_summary/test_never_worked.py": "never_worked",
     "policies/common/test_policy_transactions.py": "isolation nobody_on_call transfers_lost",

@@ -6,19 +6,10 @@ capray. It covers a single fault.
 
 import random
 from collections import defaultdict
-from itertools import groupby, pairwise
-from typing import NamedTuple
+from math import inf
 
-SECOND_US = 1_000_000
-
-
-class Request(NamedTuple):
-    client: int
-    shard: object
-    kind: str
-    sent: int
-    over: int
-    is_ok: bool
+from support import outage_bounds_oracle as bounds
+from support.outage_bounds_oracle import SECOND_US, Request
 
 
 def draw_scenario(policy, seed):
@@ -88,13 +79,6 @@ def split(requests, *fields):
     return list(parts.values())
 
 
-def longest_run_us(requests, fault):
-    """Return the longest time between the first and the last of consecutive failed requests."""
-    later = [it for it in requests if it.sent >= fault.at]
-    runs = [list(run) for is_ok, run in groupby(later, lambda it: it.is_ok) if not is_ok]
-    return max((run[-1].sent - run[0].sent for run in runs), default=0)
-
-
 def _assumed_successes(own, fault):
     """Return the time at which a client's idle shards recovered with it, and its last request."""
     failed = [it for it in own if not it.is_ok and it.sent >= fault.at]
@@ -106,34 +90,51 @@ def _assumed_successes(own, fault):
     return []
 
 
-def _unit_bounds_us(requests, fault, assumed=(), counts_idle=False):
+def _unit(requests, fault):
+    sent = [it for it in requests if it.sent >= fault.at]
     good = [it for it in requests if it.is_ok and it.over >= fault.at]
-    bad = [it for it in requests if not it.is_ok]
-    times = [at for at in assumed if not any(it.sent < at < it.over for it in good)]
-    times = sorted([fault.at, *times, *(it.over for it in good)])
-    lower = upper = longest_run_us(requests, fault)
-    for start, success in pairwise([*times, float("inf")]):
-        end = min(success, max(times[-1], requests[-1].sent))
-        waits_from = max(start, min([end, *(it.sent for it in good if it.over >= success)]))
-        failed = [it for it in bad if start <= it.sent < success]
-        lower = max(lower, end - waits_from)
-        upper = max(upper, end - (start if failed or counts_idle else waits_from))
-        if failed:
-            until = max(it.over for it in failed)
-            is_continued = waits_from - until <= end - waits_from
-            lower = max(lower, (end if is_continued else until) - failed[0].sent)
-    return lower, upper
+    return bounds.Unit([it for it in sent if not it.is_ok], good, sent)
 
 
-def bounds_us(requests, fault, is_sharded):
+def _damages(record, fault):
+    """Return what a fault means for each shard, as the clients of the serving side see it."""
+    sizes = list(map(len, fault.groups))
+    smaller = [side for side in fault.groups if len(side) < max(sizes)]
+    if len(set(sizes)) == 1 and record.roles is not None:
+        leader = [node for at, node, role in record.roles if role == "leader" and at < fault.at][-1]
+        smaller = [side for side in fault.groups if leader in side]
+    struck = {*fault.nodes, *(node for side in smaller for node in side)}
+    return {
+        it.shard: bounds.damage(record.placement[op.key], struck, record.roles is not None)
+        for it, op in zip(requests_of(record), sorted(record.history, key=lambda op: op.invoke))
+    }
+
+
+def bounds_us(record, requests):
     """Return the lower and the upper bound of the outage of the counted reads or writes."""
-    bounds = [_unit_bounds_us(requests, fault, counts_idle=True)]
-    for own in split(requests, "client"):
-        if own[-1].sent < fault.at:
-            continue
-        assumed = _assumed_successes(own, fault) if is_sharded and fault.until else []
-        bounds += [_unit_bounds_us(it, fault, assumed) for it in [own, *split(own, "shard")]]
-    return tuple(map(max, zip(*bounds)))
+    fault = record.faults[0]
+    span, damages = (fault.at, fault.until or inf), _damages(record, fault)
+    faults = bounds.Faults([span], requests[-1].sent)
+    cut_off = {node for side in fault.groups if 2 * len(side) < record.nodes for node in side}
+    found = [bounds.unit_bounds_us(_unit(requests, fault), faults, watched=[(0, inf)])]
+    groups = defaultdict(list)
+    for request in requests:
+        groups[record.visitors[request.client]].append(request)
+    for placement, of_group in groups.items():
+        strikes = [] if placement.beside in cut_off else [(span, damages)]
+        for own in (*split(of_group, "client"), of_group):
+            if own[-1].sent >= fault.at:
+                assumed = _assumed_successes(own, fault) if len(damages) > 1 and fault.until else []
+                unit = _unit(own, fault)
+                found.append(bounds.bounds_us(unit, faults, strikes, assumed, own is of_group))
+    lower, upper = bounds.worst(found)
+    latencies = sorted(it.over - it.sent for it in requests if it.is_ok)
+    prompt_us = (
+        min(SECOND_US, 2 * latencies[(len(latencies) - 1) // 2] + 200_000) if latencies else 0
+    )
+    whole = _unit(requests, fault)
+    is_disturbed = whole.bad or any(it.over - it.sent > prompt_us for it in whole.good)
+    return max(lower, 1) if is_disturbed else 0, upper
 
 
 def has_recovered(requests):

@@ -13,7 +13,6 @@ and at the end every node reads every key. There are four kinds of trial:
 - `remote` has remote clients. Its lost writes are checked only against a lower bound.
 """
 
-import itertools
 import random
 import statistics
 from collections import defaultdict
@@ -21,6 +20,7 @@ from collections import defaultdict
 import msgspec
 
 import capray
+from support import outage_bounds_oracle as bounds
 from support.contention import contended
 from support.set_test_oracle import healthy_moments
 
@@ -242,8 +242,9 @@ def serving(record, at, node=None):
         [last_start] + [min(at, f["until"] - 1) for f in faults if f["groups"] and f["at"] <= at]
     )
     cuts = [f for f in faults if f["groups"] and active(f, last_cut)]
-    if not running or not cuts:
-        return running or everyone
+    running = running or everyone
+    if not cuts:
+        return running
     sides = [everyone]
     for cut in cuts:
         sides = [side & set(group) for side in sides for group in cut["groups"]]
@@ -259,7 +260,7 @@ def serving(record, at, node=None):
 
 
 def outage(record, lost):
-    """Return the longest time without a durable write on the serving side, in the worst shard."""
+    """Return the proven and the longest possible write outage of the serving side's worst shard."""
     start = min(f["at"] for f in record["faults"])
 
     def ends(op):
@@ -271,14 +272,16 @@ def outage(record, lost):
         if is_write(op) and ends(op) >= start and op["node"] in serving(record, ends(op))
     ]
     if not writes:
-        return None
+        return None, None
 
     def durable(op):
         return ok(op) and op["value"] not in lost
 
     def shard_of(op):
         return (
-            op["key"] if op["f"] == "append" else frozenset(record["placement"].get(op["key"], ()))
+            op["key"]
+            if op["f"] in ("append", "poll")
+            else frozenset(record["placement"].get(op["key"], ()))
         )
 
     is_sharded = len({shard_of(op) for op in record["history"]}) > 1
@@ -293,27 +296,36 @@ def outage(record, lost):
         healthy_moments(spans, failures, successes, max(map(due, writes))) if is_sharded else []
     )
 
-    def gaps(own, healthy=()):
-        good = [op for op in own if durable(op)]
-        idle = [at for at in healthy if not any(due(op) < at < op["complete"] for op in good)]
-        points = [start, *sorted([op["complete"] for op in good] + idle), max(map(due, own))]
-        return list(itertools.pairwise(points))
+    def unit(own):
+        asked = [
+            bounds.Request(op["node"], shard_of(op), "write", due(op), ended(op), durable(op))
+            for op in own
+        ]
+        sent = [it for it in asked if it.sent >= start]
+        return bounds.Unit(
+            [it for it in sent if not it.is_ok], [it for it in asked if it.is_ok], sent
+        )
 
-    parts = defaultdict(list)
-    for op in writes:
-        for node in (None, *range(record["nodes"])):
-            if op["node"] in serving(record, ends(op), node):
-                parts[node, shard_of(op)].append(op)
-                parts[node, None].append(op)
-    longest = max(b - a for a, b in gaps(writes))
-    for own in parts.values():
-        for a, b in gaps(own, healthy):
-            if any(
-                not durable(op) and (a <= due(op) < b or a <= due(op) == b and b not in healthy)
-                for op in own
-            ):
-                longest = max(longest, b - a)
-    return longest
+    def strikes(node):
+        for fault, span in zip(record["faults"], spans):
+            struck = {*range(record["nodes"])} - serving(record, fault["at"], node) | {
+                *fault["nodes"]
+            }
+            has_leader = record["roles"] is not None
+            yield (
+                span,
+                {
+                    shard_of(op): bounds.damage(record["placement"][op["key"]], struck, has_leader)
+                    for op in record["history"]
+                },
+            )
+
+    faults = bounds.Faults(spans, max(map(due, writes)))
+    found = [bounds.unit_bounds_us(unit(writes), faults, watched=[(0, NEVER)])]
+    for node in (None, *range(record["nodes"])):
+        own = [op for op in writes if op["node"] in serving(record, ends(op), node)]
+        found.append(bounds.bounds_us(unit(own), faults, list(strikes(node)), healthy))
+    return bounds.worst(found)
 
 
 def ended(op):
@@ -432,6 +444,16 @@ def rpo_bounds(history, lost):
     for a, b in sorted(runs):
         least, end = least + max(0, b - max(a, end)), max(end, b)
     return least, end - min((a for a, _ in runs), default=0)
+
+
+def longest_possible_rpo(record, lost):
+    """Return the time between the writes around the losses, in a trial with a single shard."""
+    writes = [
+        bounds.Request(op["node"], None, "write", due(op), ended(op), op["value"] not in lost)
+        for op in filter(is_write, requests(record))
+    ]
+    starts = [fault["at"] for fault in record["faults"]]
+    return bounds.lossy_gaps_us(writes, starts, max(map(due, requests(record))))
 
 
 def has_promised_shape(record, fault):

@@ -177,7 +177,8 @@ def write_outage(record):
 
     That time is taken for all keys, and for each set of replicas. One set may be idle for long, so its
     gap counts only if a write failed in it, and may have ended with the last such failure. The refused
-    connections of a node that is starting are no such failures.
+    connections of a node that is starting are no such failures. Any gap can count for all sets that
+    lost the same number of replicas.
     """
     fault, gone = record.faults[0], set(map(id, lost(record)))
     ops, shards = serving_writes(record), defaultdict(list)
@@ -199,8 +200,18 @@ def write_outage(record):
             if failures := [
                 op.intended for op in own if has_failed(op) and since <= op.intended <= until
             ]:
-                least = max(least, max(failures) - since)
+                least = max(least, max(failures) - min(failures))
                 most = max(most, until - since)
+    struck, groups = (
+        {*range(record.nodes)} - {op.node for op in ops} | {*fault.nodes},
+        defaultdict(list),
+    )
+    for replicas, own in shards.items():
+        groups[len(replicas & struck)] += own
+    last_us = max(op.intended for op in ops)
+    for own in (groups[count] for count in groups if count):
+        *earlier, (final_us, _) = gaps(own)
+        most = max(most, *(b - a for a, b in [*earlier, (final_us, last_us)]))
     return least, most
 
 

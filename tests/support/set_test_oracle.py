@@ -5,8 +5,10 @@ This module imports nothing from capray, so it cannot share a mistake with `capr
 """
 
 from collections import defaultdict
-from itertools import groupby, pairwise
+from itertools import groupby
 from math import inf
+
+from support import outage_bounds_oracle as bounds
 
 WRITES = ("write", "append", "delete")
 DOWN = ("crash-host", "crash-process", "pause", "stop")
@@ -156,11 +158,12 @@ def healthy_moments(spans, failures, successes, last_request):
     return moments
 
 
-def write_outage(history, lost_values, shard_of, faults, nodes):
+def write_outage(record, history, lost_values, shard_of):
     """Return the longest write outage, and whether one never ended, or None if that is debatable.
 
     It is debatable if only a few writes failed after the last durable write.
     """
+    faults, nodes = record.faults, record.nodes
     begins = min(fault.at for fault in faults)
 
     def succeeded(op):
@@ -186,7 +189,7 @@ def write_outage(history, lost_values, shard_of, faults, nodes):
         [(op.complete, shard_of(op.key)) for op in lasting],
         max(op.invoke for op in requests),
     )
-    lengths, trailing = [], []
+    trailing = []
     for shard, own in groups.items():
         durable = [op for op in lasting if shard in (None, shard_of(op.key))]
         idle = [at for at in healthy if not any(op.invoke < at < op.complete for op in durable)]
@@ -195,11 +198,26 @@ def write_outage(history, lost_values, shard_of, faults, nodes):
         failures = [op.invoke for op in sent if not succeeded(op)]
         times = [begins, *sorted([op.complete for op in durable] + idle)]
         trailing.append([at - times[-1] for at in failures if at >= times[-1]])
-        for start, end in pairwise([*times, max([times[-1], *(op.invoke for op in sent)])]):
-            if shard is None or any(start <= at <= end - (end in idle) for at in failures):
-                lengths.append(end - start)
-            else:
-                waits = [end - max(start, op.invoke) for op in durable if op.complete >= end]
-                lengths += waits
+
+    def as_request(op):
+        over = min(op.complete or inf, op.deadline)
+        return bounds.Request(op.node, shard_of(op.key), "write", op.invoke, over, succeeded(op))
+
+    def damages(fault):
+        struck = {*range(nodes)} - {*serving_nodes(faults, nodes, fault.at)} | {*fault.nodes}
+        return {
+            shard_of(key): bounds.damage(record.placement[key], struck, record.roles is not None)
+            for key in {op.key for op in history}
+        }
+
+    asked = list(map(as_request, requests))
+    unit = bounds.Unit([it for it in asked if not it.is_ok], list(map(as_request, lasting)), asked)
+    spans = [(fault.at, fault.until or inf) for fault in faults]
+    timeline = bounds.Faults(spans, max(op.invoke for op in requests))
+    strikes = list(zip(spans, map(damages, faults)))
+    lengths = [
+        bounds.unit_bounds_us(unit, timeline, watched=[(0, inf)])[1],
+        bounds.bounds_us(unit, timeline, strikes, healthy if len(groups) > 1 else ())[1],
+    ]
     is_clear = not any(trailing) or max(map(len, trailing)) >= 4 * nodes
     return max(lengths), any(trailing) if is_clear else None

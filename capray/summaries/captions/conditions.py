@@ -42,6 +42,7 @@ MOST_NAMED = 2  # More configurations than this are only counted.
 MOST_SPLITS = 6  # Of more splits than this, only the first and the last are given.
 SOME_KEYS = "some keys"
 NOUNS = {  # The metrics whose titles do not fit into a sentence.
+    "lost_a_write": "The loss of writes",
     "lost_write_time": "The RPO",
     "linearizable": "Linearizability",
 }

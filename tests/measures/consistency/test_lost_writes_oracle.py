@@ -181,7 +181,7 @@ def compare_with_oracle(record, can_stay_down=False):
     lost = fitting[0]
     # The probes follow a long pause of the clients, which is no outage.
     history = [op for op in record.history if not op.key.startswith(oracle.PROBE)]
-    outage_us, never = oracle.write_outage(history, lost, shard_of, record.faults, record.nodes)
+    outage_us, never = oracle.write_outage(record, history, lost, shard_of)
     unprobed = measure(record, history=history)
     assert unprobed["write_outage_us"] == outage_us
     assert never in (None, unprobed["write_outage_censored"])

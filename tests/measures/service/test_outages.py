@@ -62,7 +62,8 @@ def test_the_worst_topic_partition_counts():
     row = trial(
         {"policy": "kafka", "nodes": 3, "settings": {"acks": "1"}, "duration": "45s"}, ISOLATE
     )
-    assert row["failover_write_us"] < 3 * S and row["write_outage"] > 15 * S
+    assert row["failover_write_us"] < 3 * S
+    assert row["outage_lower_bound_write"] > 9 * S  # This is the brokers' session timeout.
 
 
 def test_a_power_failure_of_all_nodes_has_an_outage():
@@ -150,10 +151,17 @@ def test_a_data_centre_without_its_local_quorum_has_an_outage(level, stops):
 
 @pytest.mark.parametrize(
     ("failures", "successes", "expected"),
-    [([5], [], (11, False)), ([5], [35], (11, False)), ([5, 30], [], (29, True))],
-    ids=["never tried again", "tried late", "still failing"],
+    [
+        ([5], [], (6, False)),
+        ([5], [35], (6, False)),
+        ([8], [], (11, False)),
+        ([5, 30], [], (29, True)),
+    ],
+    ids=["never tried again", "tried late", "failed later", "still failing"],
 )
-def test_an_idle_shard_recovers_with_the_cluster(failures, successes, expected):
+def test_an_idle_shard_recovers_with_its_group_or_else_with_the_cluster(
+    failures, successes, expected
+):
     poll = Operation(
         process=0, node=0, f="poll", key="a", value=0, result=[], invoke=0, complete=0, type="ok"
     )

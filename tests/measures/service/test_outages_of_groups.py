@@ -1,6 +1,8 @@
 """The outages and the recovery of named groups of clients, and the conditions on their bounds."""
 
 import pytest
+from capray.measures.corrections import CORRECTIONS
+from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 from msgspec.structs import replace
 from support import group_outage_oracle as oracle
 from support.contention import contended
@@ -85,12 +87,7 @@ def test_a_group_of_three_has_the_outage_of_its_worst_member():
     raw["clients"] = [{"count": 3, "settings": {"sticky": True}}]
     record = simulate(contended(raw))
     requests = oracle.counted_requests(record, "write")
-    lower, upper = zip(
-        *(
-            oracle.bounds_us(own, record.faults[0], False)
-            for own in oracle.split(requests, "client")
-        )
-    )
+    lower, upper = zip(*(oracle.bounds_us(record, own) for own in oracle.split(requests, "client")))
     assert min(lower) < S < 10 * S < max(lower)
     assert bounds(record) == (max(lower) / S, max(upper) / S)
 
@@ -123,7 +120,7 @@ def test_a_group_counts_only_while_it_is_on_the_serving_side():
 
 def test_failures_in_two_faults_prove_nothing_about_the_idle_time_between_them():
     faults = isolate(2, 10, 15), isolate(2, 25, 90)
-    assert bounds(record_of(SPARSE, *faults)) == (0, 70)
+    assert bounds(record_of(SPARSE, *faults)) == (1 / S, 70)
     assert bounds(record_of(FAILING, *faults)) == (59, 60)
 
 
@@ -191,14 +188,15 @@ def test_cassandras_driver_fails_over_to_the_remote_hosts_that_it_discovered(rem
     assert round(measure(simulate(contended(raw)))["availability_during_write"], 1) == remote_hosts
 
 
-def test_a_trial_without_named_clients_has_no_lower_bound():
+def test_a_trial_without_named_clients_has_both_bounds():
     raw = {
         "policy": "abd",
         "nodes": 3,
         "duration": "2s",
         "faults": [{"shape": "0|1,2", "at": "1s"}],
     }
-    assert "outage_lower_bound_write" not in measure(simulate(contended(raw)))
+    row = measure(simulate(contended(raw)))
+    assert row["outage_lower_bound_write"] == 0 < row["write_outage"]
 
 
 @pytest.mark.extended

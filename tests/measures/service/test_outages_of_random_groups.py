@@ -25,13 +25,10 @@ def check_outage(record, row, kind):
     if not any(it.sent >= fault.at for it in counted):
         return
     reported = row[f"outage_lower_bound_{kind}_us"], row[f"{kind}_outage_us"]
-    for unit in oracle.split(counted, "client", "shard"):
-        assert oracle.longest_run_us(unit, fault) <= reported[0] <= reported[1]
     # A history cannot show a lost write that was overwritten, so only that fact comes from capray.
     lost = set(trial_data_of(record).lost)
-    is_sharded = len(oracle.split(oracle.requests_of(record), "shard")) > 1
     counted = oracle.counted_requests(record, kind, lost)
-    assert reported == oracle.bounds_us(counted, fault, is_sharded)
+    assert reported == oracle.bounds_us(record, counted)
 
 
 def check_recovery(record, row, kind):
