@@ -1,19 +1,18 @@
 """The revision of the metrics, which tells a column that does not apply from one that is new.
 
 A manifest stores the revision with which its rows were computed. Raise `REVISION` when you add a
-metric to `RARE_METRICS`.
+metric to `RARE_METRICS`, or if the readers of stored results must tell earlier rows apart.
 """
 
 from capray.measures.measure import definition_of
 
-REVISION = 14
+REVISION = 15
 # A row has the columns of these metrics only if they cast doubt on another value. Each metric maps to
 # the first revision at which all results could have it.
 RARE_METRICS = {
     "unsettled": 3,
     "never_worked": 5,
     "loss_reaches_start": 10,
-    "outage_lower_bound": 10,
     "requests_to_resolve": 10,
     "unchecked_writes": 10,
 }

@@ -136,7 +136,8 @@ def test_the_summary_choose_and_why_use_the_column_of_a_name(policy):
     assert FAILURES["lost-writes"].count(record) == row["lost_writes"]
     for criterion in {*WHOLE, *WHILE_CUT}:
         if criterion.column in names.values():
-            assert criterion.value(row) in (row[criterion.column], NEVER)
+            is_none = read(row, criterion.column).is_no_outage
+            assert criterion.value(row) in (0 if is_none else row[criterion.column], NEVER)
 
 
 @each_policy

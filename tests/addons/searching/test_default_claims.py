@@ -2,7 +2,7 @@
 
 import pytest
 
-from capray.addons.guarantees.promised import promises_linearizability
+from capray.addons.guarantees.promised import list_missing_promises
 from capray.addons.searching.default_claims import Promises
 from capray.addons.searching.evaluate import run, run_and_check_claim
 from capray.addons.searching.generate import parse_scenario_quietly
@@ -182,4 +182,5 @@ def test_a_summary_and_the_search_agree_on_who_promises_linearizability(policy):
     for faults in ([], [{"shape": "majority", "at": "1s"}], [{"kind": "crash-host", "at": "1s"}]):
         scenario = from_dict({"policy": policy, "nodes": 3, "faults": faults})
         claims = Promises(scenario.policy_class, {}).of(scenario)
-        assert promises_linearizability(scenario) == ("linearizable" in claims)
+        missing = list_missing_promises(scenario, scenario.policy_settings)
+        assert ("linearizability" not in missing) == ("linearizable" in claims)

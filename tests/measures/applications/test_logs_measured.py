@@ -134,3 +134,18 @@ def test_lost_writes_of_recorded_kafka_runs_match_the_reference_counts(run: str)
     row = measure_history(as_registers(read_history(KAFKA / f"{run}.jsonl.gz")))
     known = index["measured"]
     assert (row["lost_writes"], row["lost_writes_seen"]) == (known["lost"], known["lost_seen"])
+
+
+def test_the_time_in_which_a_consumer_did_not_poll_is_only_a_possible_lag() -> None:
+    failed = [
+        operation(94, "poll", at * S, at * S + 1000, type="fail", error="timeout", node=1)
+        for at in (6, 7)
+    ]
+    ops = [appended(0, 0.5, 0), polled(0, 1, 0), appended(1, 2, 1), *failed, polled(1, 10, 1)]
+    row = measure_history(ops, [CUT])
+    assert (row["consumer_lag_us"], row["lag_upper_bound_us"]) == (S, 8 * S)
+
+
+def test_a_poll_that_returns_only_some_of_the_new_records_shows_no_lag() -> None:
+    ops = [*(appended(n, n + 1, n) for n in range(3)), polled(0, 1.5, 0), polled(1, 60, 1)]
+    assert measure_history(ops)["consumer_lag_us"] == 0

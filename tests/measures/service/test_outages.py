@@ -63,7 +63,7 @@ def test_the_worst_topic_partition_counts():
         {"policy": "kafka", "nodes": 3, "settings": {"acks": "1"}, "duration": "45s"}, ISOLATE
     )
     assert row["failover_write_us"] < 3 * S
-    assert row["outage_lower_bound_write"] > 9 * S  # This is the brokers' session timeout.
+    assert row["outage_lower_bound_write"] > 7 * S
 
 
 def test_a_power_failure_of_all_nodes_has_an_outage():
@@ -154,7 +154,7 @@ def test_a_data_centre_without_its_local_quorum_has_an_outage(level, stops):
     [
         ([5], [], (6, False)),
         ([5], [35], (6, False)),
-        ([8], [], (11, False)),
+        ([14.5], [], (14, False)),
         ([5, 30], [], (29, True)),
     ],
     ids=["never tried again", "tried late", "failed later", "still failing"],
@@ -208,4 +208,4 @@ def test_a_data_centre_counts_if_it_is_open_without_a_quorum_or_nobody_stood_in(
     second = crash | {"nodes": [2, 4], "for": "3s" if others else "28s"}
     row = trial(TWO_DATACENTERS | {"duration": "55s"}, first, second)
     assert row["write_outage"] > 7 * S
-    assert not row["outage_unresolved_write"]
+    assert row["outage_lower_bound_write"] > 5 * S

@@ -1,8 +1,6 @@
 """The outages and the recovery of named groups of clients, and the conditions on their bounds."""
 
 import pytest
-from capray.measures.corrections import CORRECTIONS
-from capray.sweep.validity.model_corrections import CORRECTIONS as MODEL_CORRECTIONS
 from msgspec.structs import replace
 from support import group_outage_oracle as oracle
 from support.contention import contended

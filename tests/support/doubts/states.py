@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 from capray.measures.readings import (
     NODE_GAP,
     NODE_OUTAGE,
+    UPPER_BOUNDS,
     WRITE_OUTAGE,
     Doubt,
     Kind,
@@ -112,6 +113,7 @@ def overwrite(row: dict[str, Any], name: str) -> dict[str, Any]:
             row[column] = None
         elif name != "exact" and read(row, column).kind is Kind.EXACT:
             row[column] = round(state.factor * (value + (SECOND if column.endswith("_us") else 1)))
+    row.update({bound: row[column] for column, bound in UPPER_BOUNDS.items() if column in varied})
     if NODE_OUTAGE in varied:
         row[NODE_OUTAGE] = state.flags.get(NODE_OUTAGE, row[WRITE_OUTAGE])
         has_ended = not row.get(flag_metric_of(NODE_OUTAGE))
@@ -137,7 +139,7 @@ def _remove_doubts(row: dict[str, Any], varied: dict[str, int]) -> None:
     row.update({column: value for column, value in CALM.items() if column in row})
     row.update({flag: False for flag in map(flag_metric_of, varied) if flag in row})
     for column in list(row):
-        if column.startswith(("outage_unresolved", "outage_lower_bound")):
+        if column.startswith(("outage_unresolved", "outage_lower_bound", "outage_lacks")):
             del row[column]
     for column in ("availability", "availability_read", "availability_write"):
         row[column] = row.get(column) or 0.5

@@ -22,6 +22,11 @@ from capray.common.text_files import read_text
 from capray.measures.measure import WINDOW_COUNTS, parse_column
 from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.measures.unknown_values import clear_unproven_values
+from capray.sweep.storage.migration.missing_bounds import (
+    FIRST_REVISION,
+    add_missing_bounds,
+    without_added_bounds,
+)
 from capray.sweep.storage.trials_file import current_file, file_version
 
 Names = tuple[str, ...]
@@ -61,21 +66,30 @@ _HASHED_DESPITE_START = ("gap_write_us", "gap_read_us", *_ONLY_BY_ORDER)
 
 def stored_format(trials_path: Path) -> object:
     """Return the format in the manifest beside trials.jsonl, or 1 if that file is missing or unreadable."""
+    return _read_versions(trials_path)[0]
+
+
+def _read_versions(trials_path: Path) -> tuple[object, int]:
+    """Return the format and the revision of the metrics in the manifest beside trials.jsonl."""
     manifest_path = current_file(trials_path.with_name("manifest.json"))
     with suppress(OSError, ValueError, KeyError, TypeError):
-        return _read_format(manifest_path, file_version(manifest_path))
-    return 1
+        return _parse_versions(manifest_path, file_version(manifest_path))
+    return 1, FIRST_REVISION
 
 
 @lru_cache(maxsize=8)
-def _read_format(manifest_path: Path, version: tuple[int, ...]) -> object:
-    """Return a manifest's format. `version` changes with the file, and so invalidates the cache."""
-    return json.loads(read_text(manifest_path))["format"]
+def _parse_versions(manifest_path: Path, version: tuple[int, ...]) -> tuple[object, int]:
+    """Return those two fields. `version` changes with the file, and so invalidates the cache."""
+    manifest = json.loads(read_text(manifest_path))
+    stored_as, revision = manifest["format"], manifest.get("metrics_revision")
+    return stored_as, revision if isinstance(revision, int) else 0
 
 
 def upgrade_rows(trials_path: Path, stored: Iterator[Row]) -> Iterator[Row]:
-    """Return the rows that are read from `trials_path` as rows of today, whatever their format."""
-    return map(upgrade_row, stored) if stored_format(trials_path) == 1 else stored
+    """Return the rows that are read from `trials_path` as rows of today, whatever their release."""
+    stored_as, revision = _read_versions(trials_path)
+    rows = map(upgrade_row, stored) if stored_as == 1 else stored
+    return rows if revision >= FIRST_REVISION else add_missing_bounds(trials_path.parent, rows)
 
 
 def upgrade_row(stored: Mapping[str, Any]) -> Row:
@@ -137,7 +151,7 @@ def without_retired_values(stored: Row) -> Row:
 
     These values are no results of the trial, but they would make the row differ from its rerun.
     """
-    row = dict(stored)
+    row = dict(without_added_bounds(stored))
     for column in map(current_column, () if "stale_by" in stored else _ONLY_BY_ORDER):
         if row.get(column, 0) is None:
             del row[column]
