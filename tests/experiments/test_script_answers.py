@@ -119,7 +119,8 @@ def test_cassandra_converges_with_repair():
 
 
 def test_trials_that_did_not_converge_say_for_how_long_they_ran():
-    trials = stored("cassandra_repair").filter(label="Hints only").with_columns(convergence_us=None)
+    trials = stored("cassandra_repair").filter(label="Hints only")
+    trials = trials.with_columns(convergence_us=pl.lit(None, pl.Int64))
     assert "in an unknown number of 12 trials" in answer("cassandra_repair", trials)
     assert answer("cassandra_repair", trials.with_columns(convergence_censored=True)) == (
         'Within 60 s of the heal, replicas converged in 0 of 12 trials with "Hints only".'
