@@ -28,8 +28,8 @@ from msgspec.structs import replace
 
 from capray import Results, run_sweep
 from capray.reports.pages.stored_answer import ANSWER
-from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.specification.selection import CAP_CLASSES
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 # The real servers had these settings, so the trials that are compared with them have them too.
 AS_IN_CASSANDRA_5_0_4 = "--set fd_max_interval=2000000s --set hint_timers_drift=false"

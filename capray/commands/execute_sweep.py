@@ -16,10 +16,11 @@ from capray.commands.sweep_progress_and_report import (
     sweep_and_report,
 )
 from capray.errors import InputError, invalid_value, quote, warn_input
-from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
+from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.results import Results
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_locations import summarize_where_trials_ran
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.validity.matching import describe_spec_change
 from capray.sweep.validity.reuse import explain_edited_code
 

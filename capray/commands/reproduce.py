@@ -32,7 +32,7 @@ from capray.errors import InputError, invalid_value, print_note, quote
 from capray.ray_actors.engines.engine import EngineConfig
 from capray.record.stored_records import is_real
 from capray.sweep.comparison.code_differences import join_first_names
-from capray.sweep.grid import Sweep, inline_sweep_sample_files, sweep_from_manifest
+from capray.sweep.grid import Sweep, inline_sweep_sample_files
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
@@ -41,6 +41,7 @@ from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest, engine_of_stored_trials
 from capray.sweep.storage.rows import LazyRows, digest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.study_framework.installed_definitions import use_installed_definitions
 from capray.sweep.validity.matching import (
     describe_spec_change,

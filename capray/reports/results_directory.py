@@ -36,7 +36,6 @@ from capray.reports.pages.run_page import write_run
 from capray.reports.study_page import keep_report_of_retired_study, write_study_report
 from capray.scenario.scenario import Scenario
 from capray.summaries.points.default_point import default_size_and_duration
-from capray.sweep.grid import variant_display_names
 from capray.sweep.results import Results, repair_tables
 from capray.sweep.running.trial_cost import estimate_cpu_s_from_counts
 from capray.sweep.running.trial_replay import replay, scenario_of_row
@@ -44,6 +43,7 @@ from capray.sweep.running.trial_rows import message_trace_window, simulate_with_
 from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.manifest import Manifest
 from capray.sweep.storage.rows import LazyRows, require_coordinate_columns, results_directory
+from capray.sweep.storage.stored_scenarios import variant_display_names
 from capray.sweep.study_framework.measured_vs_published import as_csv
 from capray.sweep.study_framework.study import PAGE_WITHOUT_CODE, StudyResults, read_study_results
 

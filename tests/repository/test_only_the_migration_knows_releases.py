@@ -8,7 +8,7 @@ from support.layers import FILES, place
 
 MAY_KNOW_RELEASES = (
     *("sweep/storage/migration/", "scenario/former_", "common/stored_", "version.py"),
-    "sweep/storage/manifest.py",
+    *("sweep/storage/manifest.py", "sweep/storage/stored_scenarios.py"),
 )
 # These files name the versions of other programs that look like capray's.
 HAVE_OTHER_VERSIONS = ("addons/browser/packaging/pinned_packages.py",)
@@ -51,3 +51,20 @@ def test_no_other_file_names_a_release_or_branches_on_a_revision():
     found = {place(path): find_knowledge(path.read_text(encoding="utf-8")) for path in others}
     found = {name: texts for name, texts in found.items() if texts}
     assert not found
+
+
+READERS = (
+    *("sweep/storage/migration/", "scenario/former_", "scenario/stories/"),
+    *(f"sweep/storage/{it}.py" for it in ("manifest", "stored_scenarios", "trial_lines", "rows")),
+    "sweep/storage/digest_check.py",
+    "addons/validation/differential/predictions.py",  # It reads the verdicts of real trials.
+)
+
+
+def test_only_the_readers_of_results_and_stories_import_the_old_formats():
+    old_formats = re.compile(
+        r"(from|import) capray\.(sweep\.storage\b.*migration|scenario\b.*former_)"
+    )
+    importers = [place(it) for it in FILES if old_formats.search(it.read_text(encoding="utf-8"))]
+    assert "sweep/storage/manifest.py" in importers
+    assert [it for it in importers if not it.startswith(READERS)] == []

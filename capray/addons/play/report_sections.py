@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from capray.reports.pages.run_page import StorySection
-from capray.sweep.storage.migration.units import accept_units_of_story
+from capray.sweep.storage.stored_scenarios import accept_units_of_story
 
 
 @cache

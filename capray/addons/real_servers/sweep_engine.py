@@ -12,13 +12,14 @@ from capray.common.plain_data import Row
 from capray.errors import invalid_value, print_note
 from capray.ray_actors.jobs.trial_jobs import Job, JobResult, Site
 from capray.record.stored_records import load_record, store_disturbed_attempts
-from capray.sweep.grid import build_trial_scenario, coordinates, sweep_from_manifest
+from capray.sweep.grid import build_trial_scenario, coordinates
 from capray.sweep.rerun import rerunning
 from capray.sweep.running.stages import Stage
 from capray.sweep.running.stored_sweep import StoredSweep
 from capray.sweep.running.sweep_engine import SweepEngine
 from capray.sweep.running.trial_rows import make_row_builder, point_of_row
 from capray.sweep.storage.rows import LazyRows
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.validity.matching import describe_changed_trials
 from capray.sweep.validity.reuse import describe_edited_files
 from capray.sweep.validity.spot_check import find_foreign_trials

@@ -11,9 +11,10 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.grid import points
 from capray.sweep.notes.never_worked_text import describe_failed_sweep
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 MOST_NAMED = 3  # More configurations than this are counted, with one example.
 

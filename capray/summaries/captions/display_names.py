@@ -10,13 +10,9 @@ from capray.summaries.captions.workload import describe_sweep_workloads
 from capray.summaries.points.curve_dimensions import describe_swept_values
 from capray.summaries.points.metric_titles import OWN_TITLES, stored_descriptions
 from capray.summaries.points.plot_series import BROKE, LINE_NAME, TOTAL_WORKLOAD, WORKLOAD, ZONES
-from capray.sweep.grid import (
-    build_scenario_dict,
-    points,
-    sweep_from_manifest,
-    variant_display_names,
-)
+from capray.sweep.grid import build_scenario_dict, points
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest, variant_display_names
 
 
 def add_display_names(rows: Sequence[Row], manifest: Manifest) -> list[Row]:

@@ -11,10 +11,11 @@ from capray.explaining.trial.faults import fault_wording
 from capray.record.record import FaultWindow
 from capray.scenario.partition_shapes import needs_zones
 from capray.scenario.workload import LEADER_ZONE
-from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.grid import points
 from capray.sweep.specification.partition_side_sizes import certain_side_sizes
 from capray.sweep.specification.workload_and_faults import planned_fault_windows
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 Place = tuple[str, int, str]  # label, cluster size, partition duration
 

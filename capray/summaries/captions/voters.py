@@ -19,9 +19,10 @@ from capray.measures.readings import (
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.mean_text import format_mean_time
 from capray.summaries.points.plot_series import names_by_label, read_point
-from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.grid import points
 from capray.sweep.specification.voting_nodes import Voters, voters_at
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 VOTERS = "voting nodes"  # The column with a row's `Voters`, unless all its nodes vote.
 

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from capray.common.theme import format_count, format_duration, percent
 from capray.summaries.captions.sweep_faults import Place
-from capray.sweep.grid import build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.grid import build_scenario_dict, points
 from capray.sweep.specification.workload_and_faults import OfferedLoad, offered_load_of_point
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

@@ -15,8 +15,9 @@ from capray.errors import InputError
 from capray.policies.profiles import registered_profile
 from capray.scenario.partition_shapes import needs_zones
 from capray.summaries.curves.axes import DURATION, NODES, CurveAxis, Tick
-from capray.sweep.grid import build_trial_scenario, points, sweep_from_manifest
+from capray.sweep.grid import build_trial_scenario, points
 from capray.sweep.specification.point_key import place_of_row
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 if TYPE_CHECKING:
     from capray.sweep.storage.manifest import Manifest

@@ -5,10 +5,11 @@ from capray.errors import InputError
 from capray.measures.directions import DECLARATION_SUFFIX
 from capray.policies import POLICIES
 from capray.scenario.scenario import Scenario
-from capray.sweep.grid import GROUPED, sweep_from_manifest
+from capray.sweep.grid import GROUPED
 from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.specification.selection import CAP_CLASSES, cap_class_of
 from capray.sweep.storage.manifest import Manifest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 
 def find_cap_classes(manifest: Manifest | None) -> dict[str, str]:

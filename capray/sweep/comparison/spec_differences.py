@@ -21,7 +21,7 @@ from capray.scenario.parse_settings import fields_of
 from capray.scenario.scenario import Scenario
 from capray.scenario.transaction_clients import with_transaction_workload
 from capray.scenario.workload import DEFAULT_TOTAL_RATE, RATE_FIELDS, Workload, override_workload
-from capray.sweep.grid import Point, Sweep, build_scenario_dict, points, sweep_from_manifest
+from capray.sweep.grid import Point, Sweep, build_scenario_dict, points
 from capray.sweep.specification.comparable_spec import (
     SELECTION_FIELDS,
     SpecDifference,
@@ -31,7 +31,7 @@ from capray.sweep.specification.comparable_spec import (
 from capray.sweep.specification.point_key import identify_duration
 from capray.sweep.specification.size_limit import OversizedSweep, require_feasible_size
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.migration.defaults import stored_scenario
+from capray.sweep.storage.stored_scenarios import stored_scenario, sweep_from_manifest
 
 SETTINGS = "settings."
 DURATION = re.compile(rf"\d{{1,9}}(\.\d{{1,3}})?({'|'.join(UNITS_US)})")

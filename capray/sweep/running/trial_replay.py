@@ -32,11 +32,10 @@ from capray.sweep.grid import (
     build_trial_scenario,
     partition_duration_us,
     points,
-    sweep_from_manifest,
 )
 from capray.sweep.specification.point_key import place_of_row
 from capray.sweep.storage.manifest import Manifest
-from capray.sweep.storage.migration.defaults import REVISION_FIELD, stored_scenario
+from capray.sweep.storage.stored_scenarios import SWEEP_FIELDS, stored_scenario, sweep_from_manifest
 
 # Between double quotes, such text means the same in POSIX shells and in PowerShell.
 PORTABLE_TEXT = re.compile(r"(?:[\w ,.:;=+*/|<>@#~^&?'(){}\[\]%-]|\\(?=\w))*")
@@ -65,8 +64,7 @@ def _find_sweep_and_point_of_row(manifest: Manifest, row: Row) -> tuple[Sweep, P
 
     The point is None if the sweep has none with the row's label, cluster size and duration.
     """
-    names = "spec", "version", REVISION_FIELD
-    spec_fields = {name: value for name, value in manifest.items() if name in names}
+    spec_fields = {name: value for name, value in manifest.items() if name in SWEEP_FIELDS}
     sweep, by_coordinates = _parse_sweep_and_index_points(msgspec.json.encode(spec_fields))
     spelled = row.get("label"), row.get("nodes"), row.get("duration")
     return sweep, by_coordinates.get(spelled) or by_coordinates.get(place_of_row(row))

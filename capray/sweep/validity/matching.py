@@ -24,7 +24,6 @@ from capray.sweep.grid import (
     build_trial_scenario,
     coordinates,
     points,
-    sweep_from_manifest,
     sweep_from_stored_spec,
 )
 from capray.sweep.specification.comparable_spec import (
@@ -37,6 +36,7 @@ from capray.sweep.specification.comparable_spec import (
 )
 from capray.sweep.specification.point_key import identify_duration
 from capray.sweep.storage.manifest import Manifest, has_former_defaults
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.user_measures import register_user_measures
 
 

@@ -16,8 +16,8 @@ from capray.errors import InputError
 from capray.record.history_files import read_history
 from capray.record.record import RealRun
 from capray.record.stored_records import load_record, store_record
-from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.results import Results
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 SWEEP = """
 seeds = 1

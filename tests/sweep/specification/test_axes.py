@@ -16,12 +16,12 @@ from capray.sweep.grid import (
     coordinates,
     points,
     sweep_from_dict,
-    variant_display_names,
 )
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_toml
 from capray.sweep.specification.axes import parse_grid_axis_options
+from capray.sweep.storage.stored_scenarios import variant_display_names
 
 ETCD = Variant(label="etcd", policy="etcd", name="{nodes} servers of etcd")
 SWEEP = Sweep(

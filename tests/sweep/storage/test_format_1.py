@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from support.command_line import run_cli
 
 import capray
-from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.storage.digest_check import describe_digest_mismatch
+from capray.sweep.storage.migration.missing_bounds import without_added_bounds
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 DATA = Path(__file__).parents[2] / "data"
 # The hash of each result's rows as version 0.15.0 read them, with the values cleared that it showed
@@ -37,7 +38,7 @@ def read_trial_files():
 @pytest.mark.parametrize("name", VALUES)
 def test_the_results_of_a_release_keep_their_values_and_their_digest(name):
     results = capray.Results(DATA / name)
-    rows = json.dumps(list(results.ordered()), sort_keys=True)
+    rows = json.dumps(list(map(without_added_bounds, results.ordered())), sort_keys=True)
     assert hashlib.sha256(rows.encode()).hexdigest()[:16] == VALUES[name]
     assert results.digest() == json.loads(results.manifest_path.read_text())["digest"]
 

@@ -13,10 +13,11 @@ from support.command_line import run_cli
 from capray import InputError, Results
 from capray.record.stored_records import is_real
 from capray.scenario.former_defaults import DEFAULTS_REVISION
-from capray.sweep.grid import sweep_from_dict, sweep_from_manifest
+from capray.sweep.grid import sweep_from_dict
 from capray.sweep.results_writer import ResultsWriter
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import replay_command, scenario_of_row
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 ROOT = Path(__file__).parents[3]

@@ -12,9 +12,10 @@ from support.embedded_data import extract_embedded_data
 from support.recordings import OLD_RESULTS
 
 import capray
-from capray.sweep.grid import points, sweep_from_manifest
+from capray.sweep.grid import points
 from capray.sweep.running.trial_replay import scenario_of_row
 from capray.sweep.storage.manifest import engine_of_stored_trials
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.study_framework.study import read_study_results
 
 NAMES = sorted(file.parent.name for file in OLD_RESULTS.glob("*/manifest.json"))

@@ -12,8 +12,8 @@ from support.command_line import run_cli
 
 import capray
 from capray.experiments import public_scripts
-from capray.sweep.grid import sweep_from_manifest
 from capray.sweep.storage.digest_check import digest_of_file
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 STORED = Path(__file__).parents[2] / "data/retired_studies"
 

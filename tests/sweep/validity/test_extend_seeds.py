@@ -9,12 +9,13 @@ import pytest
 from capray.errors import InputError
 from capray.scenario.scenario import from_dict
 from capray.simulation.trial import simulate
-from capray.sweep.grid import Grid, Sweep, Variant, points, variant_display_names
+from capray.sweep.grid import Grid, Sweep, Variant, points
 from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.running.adaptive_seeds import SeedStoppingRule
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row, scenario_toml
+from capray.sweep.storage.stored_scenarios import variant_display_names
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 OWN_CUT = {"kind": "partition", "shape": "isolate", "at_us": 600_000, "for_us": 700_000}

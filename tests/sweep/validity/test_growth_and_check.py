@@ -13,14 +13,9 @@ from support.command_line import run_cli
 
 import capray
 from capray.commands.reproduce import reproduce_directory
-from capray.sweep.grid import (
-    build_trial_scenario,
-    points,
-    sweep_from_dict,
-    sweep_from_manifest,
-    sweep_to_dict,
-)
+from capray.sweep.grid import build_trial_scenario, points, sweep_from_dict, sweep_to_dict
 from capray.sweep.running.stored_sweep import build_sweep_manifest
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
 pytestmark = pytest.mark.extended

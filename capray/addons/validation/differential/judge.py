@@ -28,7 +28,6 @@ from capray.record.stored_records import load_record, read_disturbed_attempts
 from capray.scenario.scenario import Scenario
 from capray.sweep.results import Results
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.storage.migration.rows import upgrade_row
 
 METRICS = {
     "availability": "availability",
@@ -122,11 +121,7 @@ def judge_schedules(
     results = Results(directory)
     manifest, rows = results.manifest(), list(results.ordered())
     current = {row["record"] for row in rows}
-    rows += [
-        upgrade_row(row)
-        for row in read_disturbed_attempts(directory)
-        if row["record"] not in current
-    ]
+    rows += [row for row in read_disturbed_attempts(directory) if row["record"] not in current]
     records = [load_record(directory, row["record"]) for row in rows]
     models: dict[_Model, Scenario] = {}
     for number, (row, record) in enumerate(zip(rows, records)):

@@ -32,7 +32,6 @@ from capray.scenario.parse_settings import fields_of
 from capray.scenario.workload import Workload
 from capray.sweep.storage.migration.units import (
     ListScenarios,
-    scenario_with_units,
     sweep_with_units,
 )
 
@@ -42,17 +41,11 @@ if TYPE_CHECKING:
 REVISION_FIELD: Final = "defaults_revision"
 
 
-def _revision_of(manifest: Mapping[str, Any]) -> int:
+def revision_of(manifest: Mapping[str, Any]) -> int:
+    """Return a manifest's revision of the defaults. Raises InputError for a later release's."""
     revision: int = manifest.get(REVISION_FIELD, DEFAULTS_REVISION)
     require_known_revision(revision)
     return revision
-
-
-def stored_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the plain data of the scenario that `capray run` stored, with the defaults that applied."""
-    revision = _revision_of(manifest)
-    raw = state_former_defaults(manifest["spec"]["scenario"], revision)
-    return raw if revision else scenario_with_units(raw)
 
 
 def state_defaults_of_manifest(
@@ -62,7 +55,7 @@ def state_defaults_of_manifest(
 
     `list_scenarios` gives the plain data of a sweep's scenarios, for one duration of each grid.
     """
-    revision = _revision_of(manifest)
+    revision = revision_of(manifest)
     if revision == DEFAULTS_REVISION:
         return sweep
     if revision == 0:
@@ -147,18 +140,6 @@ def with_old_settings(manifest: dict[str, Any]) -> dict[str, Any]:
     if told := manifest.get("told"):
         upgraded["told"] = {**told, "story": {REVISION_FIELD: revision, **told["story"]}}
     return upgraded
-
-
-def spec_as_written(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the specification of a sweep without the settings that `with_old_settings` has added."""
-
-    def omit_old_settings(variant: dict[str, Any]) -> dict[str, Any]:
-        old = _old_settings(variant.get("policy"), _revision_of(manifest)).items()
-        given = variant.get("settings", {}).items()
-        return {**variant, "settings": {name: it for name, it in given if (name, it) not in old}}
-
-    spec = manifest["spec"]
-    return {**spec, "variants": [omit_old_settings(it) for it in spec.get("variants", ())]}
 
 
 def _old_settings(policy: Any, revision: int) -> dict[str, Any]:

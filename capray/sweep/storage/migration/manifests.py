@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
@@ -27,7 +27,6 @@ SCRIPTS = ("redis_failover", "zookeeper_minority", "repair_ablation", "real_serv
 PILOT = 30
 # script -> the pattern of its labels, with one named group for each entry of `Variant.about`
 LABELS = {
-    "by_cluster_size": r"(?P<deployment>.+): (?P<fault>.+)",
     "ladder": r"(?P<store>.+) \| (?P<fault>.+)",
     "locks": r"(?P<store>.+): (?P<event>.+)",
     "members": r"(?P<store>.+) \| (?P<case>.+) \| (?P<order>.+)",
@@ -38,7 +37,6 @@ LABELS = {
     "raft_elections": r"split (?P<split>.+)",
     "real_servers": r"(?P<system>\S+) (?P<variant>.+)",
     "repair_ablation": r"hint window (?P<window>.+)",
-    "sensitivity": r"(?P<database>.+): (?P<change>.+)",
 }
 
 
@@ -141,11 +139,3 @@ def with_coordinates(sweep: Sweep) -> Sweep:
         for variant in sweep.variants
     )
     return replace(sweep, variants=tuple(variants))
-
-
-def about_by_label(manifest: Mapping[str, Any], script: str) -> dict[str, dict[str, Any]]:
-    """Return each variant's `about` in the results of `script`, whose manifest names no study."""
-    return {
-        variant["label"]: _about_from_label(script, variant["label"]) | variant.get("about", {})
-        for variant in manifest["spec"]["variants"]
-    }

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Container, Iterable, Mapping
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
@@ -45,14 +45,6 @@ def sweep_with_units(sweep: Sweep, list_scenarios: ListScenarios) -> Sweep:
     ]
     grids = [replace(it, base=_add_units(it.base, bare)) for it in grids]
     return replace(sweep, base=_add_units(sweep.base, bare), variants=variants, grids=grids)
-
-
-def accept_units_of_story(story: Mapping[str, Any]) -> AbstractContextManager[object]:
-    """Return a context in which the story of a stored trial can be parsed, even with bare numbers.
-
-    The units cannot be written out beforehand, because the text of a step can have such a number.
-    """
-    return collect_bare_durations() if story.get("defaults_revision") == 0 else nullcontext()
 
 
 def _grid_with_units(grid: Grid, policies: Iterable[str]) -> Grid:
