@@ -30,7 +30,8 @@ def test_all_seeds_have_one_placement(policy: str) -> None:
     ("settings", "elected"), [({}, {"active_controller": 0}), ({"active_controller": 1}, {})]
 )
 def test_kafkas_leader_crashes_with_the_controller_unless_the_user_placed_it(settings, elected):
-    config = ClusterConfig(policy="kafka", nodes=3, settings=settings)
+    """With a short request timeout, the failover and not the producer decides the outage."""
+    config = ClusterConfig(policy="kafka", nodes=3, settings={**settings, "request_timeout": "1s"})
     row = run_row(config, "the leader crashes", range(1))
     assert row.fault.elected == elected
     assert len(row.all_trials) == 1 + len(elected)
