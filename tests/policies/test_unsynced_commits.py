@@ -35,7 +35,7 @@ def lost_keys(policy: str, settings: dict, kind: str) -> str:
         ("mysql", {"sync_binlog": 2}, "last", ""),
         ("mysql", {"sync_binlog": 3}, "", ""),
         ("postgres", {}, "", ""),
-        ("postgres", {"fsync": False}, "recent last", ""),
+        ("postgres", {"fsync": False, "writeback_seed": -1}, "recent last", ""),
     ],
 )
 def test_a_crash_loses_the_commits_since_the_last_sync(policy, settings, host_crash, process_crash):
