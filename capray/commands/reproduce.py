@@ -186,14 +186,8 @@ def _report_rerun(
 
     `check_answer` is called only if the trials are equal.
     """
-    revision, has_user_metrics = (
-        manifest.get(METRICS_REVISION, 0),
-        has_custom_metrics(manifest["spec"]),
-    )
     only_records = is_retired(manifest)
-    sides = stored.comparable(), rows
-    old_rows, new_rows = (map(_select_record, it) if only_records else it for it in sides)
-    differences = list(row_differences(old_rows, new_rows, revision, has_user_metrics))
+    differences = _find_differences(manifest, stored, rows)
     stored_digest = digest_of_file(stored.path)
     # Equal rows have the stored digest by its own rules, whatever columns the rerun adds.
     new_digest = digest(rows) if differences else stored_digest
@@ -243,6 +237,16 @@ def _report_rerun(
     if answer_change and not as_json:
         print(answer_change.text)
     return 0 if is_equal else 1
+
+
+def _find_differences(
+    manifest: Manifest, stored: LazyRows, rows: Sequence[Row]
+) -> list[dict[str, Any]]:
+    """List what differs between stored and recomputed rows. A retired study has only its records."""
+    sides = stored.comparable(), rows
+    old_rows, new_rows = (map(_select_record, it) if is_retired(manifest) else it for it in sides)
+    revision = manifest.get(METRICS_REVISION, 0)
+    return list(row_differences(old_rows, new_rows, revision, has_custom_metrics(manifest["spec"])))
 
 
 def _select_record(row: Row) -> Row:

@@ -31,6 +31,7 @@ from capray.addons.validation.kafka_cuts.real_data import (
 )
 from capray.addons.validation.kafka_cuts.report import Report
 from capray.addons.validation.kafka_cuts.trial_metrics import answers, row_of
+from capray.addons.validation.policy_presets import AS_MEASURED
 from capray.errors import invalid_value
 from capray.replica import SECOND
 from capray.sweep.study_framework.measured_vs_published import group_by
@@ -41,8 +42,6 @@ FEATURED = "leader_30"  # The fault with which the table and the plot begin, if 
 # wait, and of a consumer.
 WRITE_RATE, FLOW_RATE, POLL_RATE = 5.0, 200.0, 50.0
 PLACES = ("out", "min", "maj")  # A client is outside, beside the minority or beside the majority.
-# The faults name nodes by number, so no seed may select the controller or the topic's replicas.
-AS_MEASURED = {"active_controller": -1, "placement_seed": -1, "writeback_seed": -1}
 
 
 def options(parser: ArgumentParser) -> None:
@@ -91,7 +90,7 @@ def _variant(real: RealMeasurement) -> Variant:
     return Variant(
         label=real.name,
         policy="kafka",
-        settings={**AS_MEASURED, **event.settings, **setting.topic},
+        settings={**AS_MEASURED["kafka"], **event.settings, **setting.topic},
         shape="none",
         base={"faults": faults, "clients": _clients(event, setting, real.ranges), "workload": load},
         about={"event": real.event, "setting": real.setting},

@@ -11,6 +11,8 @@ ETCD_LEASE_READS: Settings = {"read_only_option": "lease"}
 # The releases and the state of the real servers that capray's validation has measured.
 AS_MEASURED: dict[str, Settings] = {
     "etcd": {"version": "3.4"},
+    # Faults name nodes by number, so no seed may select the controller or a topic's replicas.
+    "kafka": {"active_controller": -1, "placement_seed": -1, "writeback_seed": -1},
     "cassandra": {
         "num_tokens": 1,
         "past_reads": 0,
