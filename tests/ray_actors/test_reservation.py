@@ -160,8 +160,8 @@ def test_no_fleet_is_requested_that_would_get_no_trial(cluster):
     assert len(pool.members) == 2
 
 
-def test_99_nodes_fit_into_5_gb_only_if_their_actors_are_forked(monkeypatch):
-    laptop = [Machine(2, 5e9)]
-    assert plan_reservation(99, "pack", laptop) is None
+def test_300_nodes_fit_a_machine_with_16_gb_only_if_their_actors_are_forked(monkeypatch):
+    laptop = [Machine(2, 0.7 * 14e9)]  # Ray offers 70% of the free memory.
+    assert plan_reservation(300, "pack", laptop) is None
     monkeypatch.setattr(reservation, "workers_are_forked", lambda: True)
-    assert plan_reservation(99, "pack", laptop) == (1, 2, 100 * reservation.FORKED_ACTOR_BYTES)
+    assert plan_reservation(300, "pack", laptop) == (1, 2, 301 * reservation.FORKED_ACTOR_BYTES)

@@ -18,7 +18,7 @@ CPUS_PER_FLEET = 2
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
 # A forked actor shares its imports. A fleet for 21 nodes was measured at 30 MB for each actor with 3
 # trials in flight, and at 38 MB with 54 trials (proportional set size).
-FORKED_ACTOR_BYTES = 50_000_000
+FORKED_ACTOR_BYTES = 32_000_000
 
 
 def bytes_per_actor() -> int:

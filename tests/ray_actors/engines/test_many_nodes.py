@@ -84,7 +84,7 @@ def test_mongodb_refuses_more_members_than_a_real_replica_set_has() -> None:
     ids=["two-policies", "all"],
 )
 def test_a_policy_gives_the_same_record_on_100_node_actors(policies: list[str]) -> None:
-    """This test reserves 5 GB of memory on Linux. `.ci/run actors` runs its shorter form."""
+    """This test reserves 3.2 GB of memory on Linux. `.ci/run actors` runs its shorter form."""
     jobs = [(key, large(policy, 100).resolved(), 1) for key, policy in enumerate(policies)]
     on_actors = {policies[key]: record.digest() for key, record, _ in run(jobs, "actors")}
     assert on_actors == {policies[key]: simulate(*trial).digest() for key, *trial in jobs}
