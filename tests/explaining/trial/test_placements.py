@@ -89,9 +89,11 @@ def test_the_notes_warn_of_a_single_token(tokens, warns):
 
 
 def test_a_sweep_names_its_placements_and_warns_of_its_largest_cluster():
+    few_keys = {"workload": {"keys": 5}}
     variants = (
         Variant(label="observers", policy="zookeeper", settings={"voters": 3}),
-        Variant(label="ring", policy="cassandra", base={"workload": {"keys": 5}}),
+        Variant(label="ring", policy="cassandra", settings={"token_seed": 0}, base=few_keys),
+        Variant(label="a ring for each seed", policy="cassandra", base=few_keys),
     )
     sweep = Sweep(name="", variants=variants, grids=(Grid(nodes=(9, 5), durations=("0s", "1s")),))
     placement, warning = describe_sweep_placements(sweep, 5)
