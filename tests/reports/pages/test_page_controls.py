@@ -338,7 +338,7 @@ def test_the_tables_print_numbers_as_the_terminal_does(report, results):
     )
     cassandra = dict(zip(head, last))
     assert cassandra["lost writes"] == "0"
-    assert re.fullmatch(r"\d+\[[\d.]+, [\d.]+\]", cassandra["overwritten"])
+    assert re.fullmatch(r"\d+\[[\d.]+, [\d.]+\]", cassandra["overwritten writes"])
 
 
 @pytest.mark.parametrize("name", ["report", "plot", "over-time"])

@@ -51,3 +51,9 @@ def test_variant_titles_name_the_only_setting_that_differs():
         "Cassandra, 2 machines must agree",
         "Cassandra, one machine may answer",
     ]
+
+
+def test_quoted_value_may_contain_the_words_of_an_expectation() -> None:
+    for line in ('1s write k = "x, expect ok" at A', '1s ann writes k = "x, expect ok"'):
+        step = read_step(f"{line}, expect refused")
+        assert (step.value, step.expect) == ("x, expect ok", "refused")
