@@ -55,7 +55,7 @@ def test_no_other_file_names_a_release_or_branches_on_a_revision():
 
 READERS = (
     *("sweep/storage/migration/", "scenario/former_", "scenario/stories/"),
-    *(f"sweep/storage/{it}.py" for it in ("manifest", "stored_scenarios", "trial_lines", "rows")),
+    *(f"sweep/storage/{it}.py" for it in ("manifest", "stored_scenarios", "current_rows", "rows")),
     "sweep/storage/digest_check.py",
     "addons/validation/differential/predictions.py",  # It reads the verdicts of real trials.
 )

@@ -75,5 +75,6 @@ MAGIC = row("magic", 1.0, 1.0)
 LOSER = row("loser", 1.0, 0.5, 0.1, lost_writes_during=20, operations_during_write=100) | {
     "availability_during_write": 0.8,
     "lost_write_time_us": 8 * S,
+    "loss_upper_bound_us": 8 * S,
 }
 LOG = row("log", 0.5, 0.9, 0.39) | {"linearizable": None}  # of which nobody asks for a verdict

@@ -16,7 +16,8 @@ from typing import Any, cast
 
 from capray.common.plain_data import Row
 from capray.measures.findings import RemembersFindings
-from capray.sweep.storage.trial_lines import changed_file_error, read_rows_at_offsets
+from capray.sweep.storage.current_rows import read_rows_at_offsets
+from capray.sweep.storage.trial_lines import changed_file_error
 
 Names = tuple[str, ...]
 ColumnChoice = Callable[[Names], Iterable[str]]  # chooses the columns to load among those of a row

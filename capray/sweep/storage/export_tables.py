@@ -22,7 +22,6 @@ from capray.measures.descriptions import declared_type
 from capray.measures.unknown_values import clear_unknown_values
 from capray.replica import majority
 from capray.sweep.stats import summarize_metric
-from capray.sweep.storage.compact_rows import Names
 from capray.sweep.storage.manifest import NO_MANIFEST, Manifest
 from capray.sweep.user_measures import AXIS_PREFIX
 
@@ -228,7 +227,7 @@ class ColumnTypes:
 
     def __init__(self) -> None:
         self.types: dict[str, set[type]] = {}
-        self.layouts: dict[Names, int] = {}  # A number for each distinct list of columns.
+        self.layouts: dict[tuple[str, ...], int] = {}  # A number for each distinct list of columns.
         self.layout_of_row: list[int] = []
         # Most rows have the same names and types as an earlier row, and need no further work.
         self._add_types_once = lru_cache(maxsize=64)(self._add_types)
@@ -237,7 +236,7 @@ class ColumnTypes:
         """Record which columns a result row has, and the Python type of each value."""
         self.layout_of_row.append(self._add_types_once(tuple(row), tuple(map(type, row.values()))))
 
-    def _add_types(self, names: Names, types: tuple[type, ...]) -> int:
+    def _add_types(self, names: tuple[str, ...], types: tuple[type, ...]) -> int:
         plain = {
             name: kind for name, kind in zip(names, types) if not issubclass(kind, (dict, list))
         }

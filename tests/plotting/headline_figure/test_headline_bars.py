@@ -75,8 +75,18 @@ CASSANDRA = {"policy": "cassandra"}
 
 
 def test_losses_are_drawn_as_the_rpo_unless_a_trial_lacks_it() -> None:
-    many = {"label": "many", "lost_writes": 900, "lost_write_time_us": 15e6}
-    few = {"label": "few", "lost_writes": 30, "lost_write_time_us": 60e6}
+    many = {
+        "label": "many",
+        "lost_writes": 900,
+        "lost_write_time_us": 15e6,
+        "loss_upper_bound_us": 15e6,
+    }
+    few = {
+        "label": "few",
+        "lost_writes": 30,
+        "lost_write_time_us": 60e6,
+        "loss_upper_bound_us": 60e6,
+    }
     svg = draw_headline_bars(summarize(many, few))
     assert ">15 s<" in svg and ">60 s<" in svg and ">900<" not in svg
     widths = [width * WIDE.length / LOST_WIDTH for width in box_widths(svg, "lost")]

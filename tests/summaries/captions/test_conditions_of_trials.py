@@ -102,5 +102,5 @@ def test_replicas_that_did_not_converge_were_observed_until_the_final_reads():
 def test_missed_writes_are_named_although_later_writes_covered_them(has_hints):
     row, _ = run("cassandra", duration="10s", hinted_handoff=has_hints)
     conditions = describe_conditions([row])
-    assert conditions.convergence == ""
+    assert ("the workload decides" in conditions.convergence) != has_hints
     assert any("did not reach every replica" in it for it in conditions.notes) != has_hints

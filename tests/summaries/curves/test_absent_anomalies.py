@@ -42,7 +42,7 @@ def caption_with(request):
         ({"unavailable_writes": 2}, NO_LOSS, UNKNOWN_LOSS),
         ({"policy": "cassandra", "real_server": "Cassandra 5"}, NO_LOSS, UNKNOWN_LOSS),
         (
-            {"lost_writes": None, "lost_writes_provable": 2},
+            {"lost_writes": None, "lost_writes_provable": 2, "lost_writes_is_lower_bound": True},
             NO_LOSS,
             "does not show the lost writes that occurred in 1 of ",
         ),

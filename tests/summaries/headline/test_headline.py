@@ -282,7 +282,7 @@ def test_the_table_gives_the_shortest_partition_that_lost_a_write() -> None:
     shorter = [
         LOSER
         | {"duration": f"{seconds}s", "duration_us": seconds * S, "lost_writes_during": lost}
-        | {"lost_write_time_us": lost * S}
+        | {"lost_write_time_us": lost * S, "loss_upper_bound_us": lost * S}
         for seconds, lost in ((4, 0), (12, 3), (8, 1))
     ]
     text = table_of(LOSER, SLOW | {"lost_writes": 0}, SERVER, *shorter)

@@ -30,7 +30,7 @@ from capray.sweep.results_writer import ResultsWriter
 
 STORED = Results(Path(__file__).parents[3] / "results/ci-cap-tradeoff")
 INVALID = {"linearizable": "invalid"}
-LOSSY = {"lost_writes": 3, "lost_write_time_us": 1_000_000}
+LOSSY = {"lost_writes": 3, "lost_write_time_us": 1_000_000, "loss_upper_bound_us": 1_000_000}
 Rows = list[dict[str, Any]]
 
 

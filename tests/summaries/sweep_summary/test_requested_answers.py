@@ -91,13 +91,13 @@ def test_a_caption_that_names_an_unplotted_anomaly_names_every_configuration_wit
     assert sentence in curves.caption_in_report
 
 
-def test_linearizability_that_a_policy_does_not_promise_gets_a_warning(tmp_path) -> None:
+def test_linearizability_that_a_policy_does_not_promise_is_not_counted(tmp_path) -> None:
     base = {"workload": {"rate": 2, "keys": 1000}}
     sweep = capray.Sweep(variants=["abd", "crdt"], nodes=[3], durations=["1s"], seeds=1, base=base)
     results = capray.run_sweep(sweep, tmp_path, "local")
     assert [row["linearizable"] for row in results.rows()] == ["valid", "valid"]
     text = " ".join(summary_text(results.ordered(), results.manifest()).split())
-    assert ". CRDT was linearizable in 1 of 1 trial, but does not promise that. Requests" in text
+    assert re.search("ABD .* 1 of 1 .* CRDT .* not promised ", text)
 
 
 @pytest.mark.parametrize(
@@ -145,13 +145,12 @@ def test_the_summary_says_whether_the_partition_isolated_the_leader(shapes, exte
     assert f"isolates a minority of the nodes, {extent}." in summary_text(rows)
 
 
-@pytest.mark.parametrize(("policy", "is_noted"), [("crdt", True), ("abd", False)])
-def test_a_single_trial_gets_the_same_warning(policy, is_noted, monkeypatch, capsys) -> None:
+@pytest.mark.parametrize(("policy", "verdict"), [("crdt", "not promised"), ("abd", "yes")])
+def test_a_single_trial_has_the_same_verdict(policy, verdict, monkeypatch, capsys) -> None:
     options = ["--engine", "local", "--nodes", "3", "--rate", "1", "--keys", "5000"]
     _, out, _ = run_cli(monkeypatch, capsys, "run", policy, *options)
     text = " ".join(out.split())
-    assert "Linearizable yes" in text
-    assert ("does not promise that. Requests conflict more often on fewer keys" in text) == is_noted
+    assert f"Linearizable {verdict}" in text
 
 
 def test_a_cluster_that_never_worked_has_not_failed_to_recover(monkeypatch, capsys) -> None:

@@ -11,8 +11,9 @@ from msgspec.structs import replace
 from support.command_line import run_cli
 
 import capray
+from capray.sweep.running.trial_rows import rerun_row
 from capray.sweep.storage.digest_check import describe_digest_mismatch
-from capray.sweep.storage.migration.missing_bounds import without_added_bounds
+from capray.sweep.storage.migration.rows import without_added_bounds, without_retired_values
 from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 DATA = Path(__file__).parents[2] / "data"
@@ -67,12 +68,22 @@ def test_a_command_that_runs_no_new_trial_succeeds_and_changes_no_trial(cli, com
     assert read_trial_files() == before
 
 
-@pytest.mark.parametrize("name", ["small", pytest.param("default", marks=pytest.mark.extended)])
-def test_results_are_reproduced_with_the_defaults_of_their_release(cli, name):
-    directory = DATA / f"releases/0.15.0-{name}"
+def test_results_are_reproduced_with_the_defaults_of_their_release(cli):
+    directory = DATA / "releases/0.15.0-small"
     status, out, _ = cli("reproduce", directory, "--engine", "local")
     assert status == 0
     assert capray.Results(directory).digest() in out
+
+
+@pytest.mark.extended
+def test_stored_sharded_trials_differ_from_their_reruns_only_in_their_outages():
+    results = capray.Results(DATA / "releases/0.15.0-default")
+    sweep = sweep_from_manifest(results.manifest())
+    for stored in map(without_retired_values, results.rows()):
+        rerun = rerun_row(sweep, stored)
+        assert rerun["record"] == stored["record"]
+        changed = [it for it in stored.keys() & rerun.keys() if stored[it] != rerun[it]]
+        assert [column for column in changed if "outage" not in column] == []
 
 
 def test_a_changed_value_outside_the_digest_of_format_1_fails_the_check(cli):

@@ -12,18 +12,24 @@ from pathlib import Path
 from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
 from capray.errors import InputError, InputWarning
-from capray.measures.promises import PROMISING_SETTINGS, UNPROMISED
+from capray.measures.promises import UNPROMISED
 from capray.measures.readings import LACKS_UPPER_BOUND, WRITE_OUTAGE
 from capray.policies import POLICIES
 from capray.scenario.scenario import Scenario
+from capray.sweep.running.trial_replay import scenario_of_row
+from capray.sweep.storage.manifest import read_manifest
+from capray.sweep.storage.migration.rows import IDLE_LOGS, read_versions
 
 FIRST_REVISION = 15
-# An earlier `durable_write_outage` included all idle time of each log, so it is only an upper bound.
-_IDLE_LOGS = {"outage_unresolved_durable_write": True, "outage_lower_bound_durable_write_us": 0}
 
 
-def add_missing_bounds(directory: Path, rows: Iterator[Row]) -> Iterator[Row]:
-    """Yield the `rows` of a results directory with the columns that they need to be read today."""
+def add_missing_bounds(trials_path: Path, rows: Iterator[Row]) -> Iterator[Row]:
+    """Return the `rows` of `trials_path` with the columns that they need to be read today."""
+    _, revision = read_versions(trials_path)
+    return rows if revision >= FIRST_REVISION else _add_columns(trials_path.parent, rows)
+
+
+def _add_columns(directory: Path, rows: Iterator[Row]) -> Iterator[Row]:
     added: dict[tuple[object, ...], Row] = {}
     for row in rows:
         if WRITE_OUTAGE not in row or UNPROMISED in row or row.get("policy") not in POLICIES:
@@ -36,19 +42,7 @@ def add_missing_bounds(directory: Path, rows: Iterator[Row]) -> Iterator[Row]:
         yield row | added[point]
 
 
-def without_added_bounds(row: Row) -> Row:
-    """Return a row without the columns of `add_missing_bounds` that its rerun would not have."""
-    if "loss_upper_bound_us" in row:
-        return row
-    added = (LACKS_UPPER_BOUND, UNPROMISED, PROMISING_SETTINGS, *_IDLE_LOGS)
-    return {column: value for column, value in row.items() if column not in added}
-
-
 def _rebuild_scenario(directory: Path, row: Row) -> Scenario | None:
-    # Both modules read rows themselves.
-    from capray.sweep.running.trial_replay import scenario_of_row
-    from capray.sweep.storage.manifest import read_manifest
-
     try:
         with warnings.catch_warnings(action="ignore", category=InputWarning):
             return scenario_of_row(read_manifest(directory), row)
@@ -60,7 +54,7 @@ def _missing_columns(scenario: Scenario) -> Row:
     columns: Row = AddonHook.PROMISE_COLUMNS.load()(scenario)
     keys = [f"k{number}" for number in range(scenario.workload.keys)]
     if scenario.keeps_logs and len(keys) > 1:
-        return columns | _IDLE_LOGS | {LACKS_UPPER_BOUND: True}
+        return columns | IDLE_LOGS | {LACKS_UPPER_BOUND: True}
     first = set(scenario.placement("k0"))
     is_sharded = any(set(scenario.placement(key)) != first for key in keys)
     return columns | {LACKS_UPPER_BOUND: True} if is_sharded else columns

@@ -20,13 +20,11 @@ from capray.common.plain_data import Row
 from capray.common.stored_names import current_metric_name
 from capray.common.text_files import read_text
 from capray.measures.measure import WINDOW_COUNTS, parse_column
+from capray.measures.promises import PROMISING_SETTINGS, UNPROMISED
+from capray.measures.readings import LACKS_UPPER_BOUND, RPO, UPPER_BOUNDS
+from capray.measures.revisions import REVISION
 from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.measures.unknown_values import clear_unproven_values
-from capray.sweep.storage.migration.missing_bounds import (
-    FIRST_REVISION,
-    add_missing_bounds,
-    without_added_bounds,
-)
 from capray.sweep.storage.trials_file import current_file, file_version
 
 Names = tuple[str, ...]
@@ -62,19 +60,23 @@ _UNHASHED_COLUMNS = (
     WINDOW_COUNTS,
 )
 _HASHED_DESPITE_START = ("gap_write_us", "gap_read_us", *_ONLY_BY_ORDER)
+# An earlier `durable_write_outage` included all idle time of each log, so it is only an upper bound.
+IDLE_LOGS = {"outage_unresolved_durable_write": True, "outage_lower_bound_durable_write_us": 0}
+# The columns that `missing_bounds.add_missing_bounds` can add to a stored row.
+ADDED_BOUNDS = (LACKS_UPPER_BOUND, UNPROMISED, PROMISING_SETTINGS, *IDLE_LOGS)
 
 
 def stored_format(trials_path: Path) -> object:
     """Return the format in the manifest beside trials.jsonl, or 1 if that file is missing or unreadable."""
-    return _read_versions(trials_path)[0]
+    return read_versions(trials_path)[0]
 
 
-def _read_versions(trials_path: Path) -> tuple[object, int]:
+def read_versions(trials_path: Path) -> tuple[object, int]:
     """Return the format and the revision of the metrics in the manifest beside trials.jsonl."""
     manifest_path = current_file(trials_path.with_name("manifest.json"))
     with suppress(OSError, ValueError, KeyError, TypeError):
         return _parse_versions(manifest_path, file_version(manifest_path))
-    return 1, FIRST_REVISION
+    return 1, REVISION
 
 
 @lru_cache(maxsize=8)
@@ -86,10 +88,8 @@ def _parse_versions(manifest_path: Path, version: tuple[int, ...]) -> tuple[obje
 
 
 def upgrade_rows(trials_path: Path, stored: Iterator[Row]) -> Iterator[Row]:
-    """Return the rows that are read from `trials_path` as rows of today, whatever their release."""
-    stored_as, revision = _read_versions(trials_path)
-    rows = map(upgrade_row, stored) if stored_as == 1 else stored
-    return rows if revision >= FIRST_REVISION else add_missing_bounds(trials_path.parent, rows)
+    """Return the rows that are read from `trials_path` as rows of today, whatever their format."""
+    return map(upgrade_row, stored) if stored_format(trials_path) == 1 else stored
 
 
 def upgrade_row(stored: Mapping[str, Any]) -> Row:
@@ -146,12 +146,18 @@ def _hashed_names(names: Names) -> Names:
     )
 
 
+def without_added_bounds(row: Row) -> Row:
+    """Return a copy of a row without the columns that its reader has added."""
+    added = () if UPPER_BOUNDS[RPO] in row else ADDED_BOUNDS
+    return {column: value for column, value in row.items() if column not in added}
+
+
 def without_retired_values(stored: Row) -> Row:
     """Return a stored row without the values that only its own release gave.
 
     These values are no results of the trial, but they would make the row differ from its rerun.
     """
-    row = dict(without_added_bounds(stored))
+    row = without_added_bounds(stored)
     for column in map(current_column, () if "stale_by" in stored else _ONLY_BY_ORDER):
         if row.get(column, 0) is None:
             del row[column]

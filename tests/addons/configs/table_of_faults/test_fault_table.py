@@ -43,6 +43,7 @@ def row(*trials: dict, name: str = "the leader crashes", is_short: bool = False)
 
 def harm(lost_s: int = 0, outage_s: int = 0, stale: float = 0.0, **labels) -> FaultRow:
     lost = {"lost_writes": lost_s, "lost_write_time_us": lost_s * SECOND_US}
+    lost["loss_upper_bound_us"] = lost_s * SECOND_US
     return row(
         lost | {"write_outage_us": outage_s * SECOND_US, "stale_read_fraction": stale}, **labels
     )
@@ -124,7 +125,7 @@ def test_the_table_states_exactly_the_values_that_a_condition_confirms(doubt):
         assert not (doubt and "interrupts writes" in summary(table))
 
 
-@pytest.mark.parametrize(("side_s", "cell"), [(0, "under 2 s (31 s)"), (11, "11 s (31 s)")])
+@pytest.mark.parametrize(("side_s", "cell"), [(1, "under 2 s (31 s)"), (11, "11 s (31 s)")])
 def test_the_table_shows_the_slowest_node_that_leaves_a_limit_unconfirmed(side_s, cell):
     table = table_of(
         row({"write_outage_us": side_s * SECOND_US, "slowest_node_write_outage_us": 31 * SECOND_US})
@@ -144,7 +145,7 @@ def test_accepting_a_key_that_is_not_in_the_config_only_warns():
 
 def test_trial_with_a_null_metric_is_shown_as_unknown_and_fails_the_requirement():
     table = table_of(row({}, {"lost_writes": None}, {"stale_read_fraction": 0.2}))
-    assert describe.cells(table.rows[0]) == ("under 2 s", "unknown*", "20%")
+    assert describe.cells(table.rows[0]) == ("none", "unknown*", "20%")
     assert "1 of 3 trials gave no value" in " ".join(describe.footnotes(table))
     assert "Whether writes are lost is unknown" in summary(table)
     assert describe.as_json(table.config, table, [])["faults"][0]["lost_writes"] is None
@@ -160,6 +161,7 @@ def test_one_violating_seed_violates_the_requirement(seed):
 
 def test_losing_all_writes_violates_any_limit_on_lost_write_time():
     lost = {"lost_writes": 9, "lost_write_time_us": 9 * SECOND_US}
+    lost["loss_upper_bound_us"] = 9 * SECOND_US
     limit = [parse_constraint("lost_write_time<=20s")]
     assert table_of(row(lost)).violations(limit) == []
     [violation] = table_of(row(lost | {"loss_reaches_start": True})).violations(limit)

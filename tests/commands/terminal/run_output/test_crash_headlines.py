@@ -25,9 +25,9 @@ def test_a_crash_leaves_out_the_clients_that_died_with_their_host(run):
 
 
 def test_a_gap_between_sparse_writes_is_not_called_an_outage(run):
-    out = run("etcd --fault crash-host=20s")
-    assert "Writes never paused for more than" in out
-    assert "Write outage at most" in out
+    out = run("cassandra --fault pause=20s")
+    assert "There was no write outage." in out
+    assert "Write outage at most" not in out
 
 
 def test_a_total_outage_is_not_called_consistent(run):
