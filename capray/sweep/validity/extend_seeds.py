@@ -45,9 +45,11 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
     for file in directory.parent.glob("*/manifest.json"):
         with suppress(OSError, ValueError, KeyError, TypeError, AttributeError, InputError):
             stored = json.loads(read_text(file))
-            is_smaller = _is_smaller_sweep(stored["spec"], manifest["spec"])
-            # The rule also compares the names, which the copy is about to get.
-            if is_smaller and not explain_outdated_rows(file.parent, _named_like(stored, manifest)):
+            if not _is_smaller_sweep(stored["spec"], manifest["spec"]):
+                continue
+            # The rows must suit a run of the smaller sweep with the code of the larger one.
+            smaller: Manifest = {**manifest, "name": stored["name"], "spec": stored["spec"]}
+            if not explain_outdated_rows(file.parent, smaller):
                 with open_trials(file.with_name("trials.jsonl")) as trials:
                     siblings[trials.seek(0, os.SEEK_END)] = file.parent
     if not siblings:
@@ -69,10 +71,6 @@ def reuse_trials_of_fewer_seeds(manifest: Manifest, directory: Path) -> Path | N
                 shutil.copyfile(source / name, new / name)
         os.replace(new, directory)
     return source
-
-
-def _named_like(stored: Manifest, wanted: Manifest) -> Manifest:
-    return {**wanted, "name": stored["name"]}
 
 
 def _is_smaller_sweep(stored: Spec, wanted: Spec) -> bool:

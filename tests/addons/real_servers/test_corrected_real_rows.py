@@ -1,6 +1,7 @@
 """For a corrected or a further metric, real trials are measured again and not run again."""
 
 import pytest
+from msgspec.structs import replace
 from support.mock_sandbox import replace_sandbox
 
 from capray import Grid, Results, Sweep, Variant, run_sweep
@@ -42,3 +43,15 @@ def test_a_further_metric_comes_from_the_stored_record(tmp_path, monkeypatch):
     [new] = run_sweep(SWEEP, "out", engine="real", measures=[count_successes]).rows()
     assert new == old | {"successes": round(old["availability"] * old["operations"])}
     assert servers.trials == 1
+
+
+@pytest.mark.extended
+def test_after_an_upgrade_a_grown_sweep_runs_only_its_new_trial(tmp_path, monkeypatch):
+    servers = replace_sandbox(tmp_path, monkeypatch)
+    [old] = run_sweep(SWEEP, "out", engine="real").rows()
+    monkeypatch.setattr(provenance, "capray_source_digest", lambda: "later")
+    results = run_sweep(replace(SWEEP, seeds=2), "out", engine="real", measures=[count_successes])
+    first, second = results.rows()
+    assert old.items() < first.items()
+    assert second["seed"] == 1
+    assert servers.trials == 2

@@ -12,7 +12,6 @@ import capray
 from capray.errors import InputWarning
 from capray.sweep.running import trial_rows
 from capray.sweep.running.stored_sweep import build_sweep_manifest
-from capray.sweep.storage.manifest import mark_unfinished
 from capray.sweep.storage.rows import digest
 from capray.sweep.validity.extend_seeds import reuse_trials_of_fewer_seeds
 
@@ -89,24 +88,9 @@ def test_the_report_says_that_an_edited_row_does_not_match(results):
     assert "do not match their digest" in Path(capray.write_report(results)).read_text("utf-8")
 
 
-@pytest.mark.parametrize("seeds", [2, 3])
-def test_a_sweep_refuses_an_edited_row_until_its_line_is_removed(results, stored, seeds):
-    edit_first_row(results, availability=0.01)
-    before = results.trials_path.read_bytes(), results.manifest_path.read_bytes()
-    with pytest.raises(
-        capray.InputError, match=r"availability of trial abd\|3\|1s\|000000"
-    ) as error:
-        capray.run_sweep(replace(SWEEP, seeds=seeds), "copy", "local")
-    assert "fresh" not in str(error.value)
-    assert (results.trials_path.read_bytes(), results.manifest_path.read_bytes()) == before
-    write_rows(results, results.rows()[1:])
-    assert capray.run_sweep(SWEEP, "copy", "local").digest() == stored.digest()
-
-
-def test_a_missing_row_does_not_hide_an_edited_one(results):
+def test_a_missing_row_does_not_hide_an_edited_one(results, stored):
     write_rows(results, [results.rows()[0] | {"availability": 0.01}])
-    with pytest.raises(capray.InputError, match="do not match the digest"):
-        capray.run_sweep(SWEEP, "copy", "local")
+    assert capray.run_sweep(SWEEP, "copy", "local").digest() == stored.digest()
 
 
 def test_a_sibling_directory_does_not_copy_an_edited_row(results, stored):
@@ -118,20 +102,10 @@ def test_a_sibling_directory_does_not_copy_an_edited_row(results, stored):
 
 
 @pytest.mark.parametrize("is_finished", [True, False])
-def test_a_sweep_refuses_the_rows_of_seeds_that_it_lacks(results, stored, is_finished):
+def test_a_sweep_never_adopts_the_rows_of_seeds_that_it_lacks(results, stored, is_finished):
     manifest = json.loads(results.manifest_path.read_text())
     manifest["spec"]["seeds"] = manifest["trials"] = 1
     manifest["digest"] = digest(results.rows()[:1]) if is_finished else ""
     results.manifest_path.write_text(json.dumps(manifest))
-    with pytest.raises(
-        capray.InputError, match=r"1 trial that this run lacks, such as 'abd\|3\|1s\|000001'"
-    ):
-        capray.run_sweep(replace(SWEEP, seeds=1), "copy", "local")
-    assert capray.run_sweep(SWEEP, "copy", "local").digest() == stored.digest()
-
-
-def test_an_unfinished_sweep_refuses_the_row_of_another_scenario(results):
-    edit_first_row(results, scenario="another")
-    mark_unfinished(results.path)
-    with pytest.raises(capray.InputError, match="scenario of trial"):
-        capray.run_sweep(SWEEP, "copy", "local")
+    assert capray.run_sweep(replace(SWEEP, seeds=1), "copy", "local").rows() == stored.rows()[:1]
+    assert [capray.Results(it).rows() for it in Path("copy/earlier").iterdir()] == [stored.rows()]

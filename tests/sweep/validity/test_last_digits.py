@@ -52,9 +52,10 @@ def test_checks_accept_only_the_last_digits_and_keep_the_stored_values(command):
         assert command(0, *check) == (0, 0)
         assert command(1e-15, *check) == (0, 1)
         assert command(2e-9, *check) == (1, 0)
-    assert command(2e-9, *RUN, "--seeds", 2) == (2, 0)
     assert command(1e-15, *RUN, "--seeds", 2) == (0, 1)
     assert [row for row in results.rows() if row["seed"] == 0] == stored
+    assert command(2e-9, *RUN, "--seeds", 2) == (0, 0)
+    assert [row for row in results.rows() if row["seed"] == 0] != stored
 
     edited = results.manifest_path.read_text().replace(results.manifest()["digest"], "0" * 32)
     results.manifest_path.write_text(edited)

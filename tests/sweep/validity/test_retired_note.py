@@ -2,6 +2,7 @@
 
 import pytest
 
+from capray.sweep.storage.migration.rows import without_retired_values
 from capray.sweep.validity.row_comparison import compare_by_stored_columns
 
 
@@ -16,6 +17,6 @@ from capray.sweep.validity.row_comparison import compare_by_stored_columns
 )
 def test_only_the_retired_note_is_ignored(stored, rerun, is_equal):
     changes = compare_by_stored_columns(
-        {"condition_notes": stored}, {"condition_notes": rerun}, False
+        without_retired_values({"condition_notes": stored}), {"condition_notes": rerun}, False
     )
     assert (not changes) == is_equal

@@ -164,6 +164,7 @@ def without_retired_values(stored: Row) -> Row:
     counts = stored.get(WINDOW_COUNTS)
     if isinstance(counts, dict) and "splits_us" not in counts:  # Version 0.11.0 split no interval.
         del row[WINDOW_COUNTS]
-    if RETIRED_NOTE in (stored.get("condition_notes") or ""):
-        del row["condition_notes"]
+    if RETIRED_NOTE in (notes := stored.get("condition_notes") or ""):
+        current = [note for note in notes.split() if not note.endswith(RETIRED_NOTE)]
+        row["condition_notes"] = " ".join(current) or None
     return row
