@@ -145,14 +145,14 @@ def test_a_copy_without_one_configuration_runs_outside_the_checkout(name, tmp_pa
     assert (tmp_path / "out/plot.html").exists()
 
 
-def test_a_plain_script_has_the_engine_options_and_keeps_its_directory(monkeypatch):
+def test_a_plain_script_has_the_options_for_seeds_and_the_engine(monkeypatch):
     def describe(request, out):
         sys.exit(
             f"{out} {request.sweep.seeds} {request.options.fleets} {request.options.placement}"
         )
 
     monkeypatch.setattr(execute_sweep, "sweep_and_report", describe)
-    with pytest.raises(SystemExit, match="results/timeout-vs-failover 7 2 spread"):
+    with pytest.raises(SystemExit, match=r"results/timeout-vs-failover-\w+ 7 2 spread"):
         run_script(
             monkeypatch, "timeout_vs_failover", "--seeds=7", "--fleets=2", "--placement=spread"
         )
