@@ -221,7 +221,10 @@ def test_neither_a_rare_anomaly_nor_an_unknown_value_is_shown_as_zero() -> None:
     [
         ({"stale_read_fraction": 0.1}, "served stale reads only outside the measured period"),
         ({"money_lost": 5}, "created or destroyed money"),
-        ({"lost_writes": None, "lost_writes_provable": 2}, "lost acknowledged writes"),
+        (
+            {"lost_writes": None, "lost_writes_provable": 2, "lost_writes_is_lower_bound": True},
+            "lost acknowledged writes",
+        ),
     ],
 )
 def test_a_finding_without_a_column_gets_a_line(columns, finding) -> None:
