@@ -157,7 +157,7 @@ def test_each_configuration_has_its_own_evidence() -> None:
 
 def test_a_bound_differs_only_from_the_values_that_it_excludes() -> None:
     def list_rows(rows: list[dict]) -> list[str]:
-        return [line for line in opening(rows) if line.startswith(("Time", "Acknowledged"))]
+        return [line for line in opening(rows) if line.startswith(("Time", "Lost"))]
 
     unended = {"convergence_censored": True, "condition_observed_us": 25 * S}
     never = trials("b", "convergence_us", [None] * 3, **unended)
