@@ -56,6 +56,7 @@ EXAMPLES = {
     "measures/test_idle_clients.py": "outage_unresolved outage_of_shard recovery_unresolved",
     "measures/test_sparse_requests.py": "loss_upper_bound outage_lacks_upper_bound",
     "measures/test_loss_since_start.py": "loss_reaches_start",
+    "summaries/test_result_frames.py": "lost_a_write",
     "summaries/sweep_summary/test_never_worked.py": "never_worked",
     "policies/common/test_policy_transactions.py": "isolation nobody_on_call transfers_lost",
     "simulation/test_planned_restarts.py": "failed_requests restart_time",

@@ -73,7 +73,7 @@ def test_a_frame_of_selected_metrics_marks_their_bounds(tmp_path):
         for seed, row in enumerate(rows):
             results.append({"key": str(seed), "seed": seed, **row})
     frame = results.frame("convergence_us", "lost_writes", "write_outage_us", "availability")
-    assert frame.drop("seed").to_dict(as_series=False) == {
+    assert frame.drop("seed", "key").to_dict(as_series=False) == {
         "convergence_us": [5, None, 5, 5],
         "convergence_censored": [False, True, False, False],
         "convergence_is_bound": [False, True, False, False],

@@ -236,3 +236,11 @@ def test_no_write_is_known_to_survive_a_trial_that_can_still_lose_it():
     record = capray.simulate(scenario)
     assert capray.measure(record)["unsettled_loss"]
     assert False not in record.frame()["lost"].to_list()
+
+
+@pytest.mark.parametrize(("length", "has_loss"), [("1s", False), ("8s", True)])
+def test_a_trial_loses_a_write_only_if_its_partition_outlasts_the_failover(length, has_loss):
+    cut = {"shape": "leader-minority", "at": "1s", "for": length}
+    settings = {"promote_after": "3s", "errant_transactions": "discard"}
+    scenario = {"policy": "mysql", "nodes": 3, "faults": [cut], "settings": settings}
+    assert capray.measure(capray.simulate(scenario))["lost_a_write"] is has_loss

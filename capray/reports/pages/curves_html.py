@@ -14,6 +14,7 @@ from capray.reports.pages.html import (
     join_sections,
 )
 from capray.reports.pages.plotted_values import fold_curve_values
+from capray.summaries.curves.metric_paths import MetricPaths
 from capray.summaries.curves.panels import Curves
 
 HINT = " Click a point to list its trials."
@@ -23,7 +24,8 @@ OWN_PAGE = 830  # With this width, the text stays legible in a window of half a 
 
 def curves_as_html(curves: Curves, anchor: str = "curves") -> str:
     """Return HTML with the curves as an SVG figure, followed by their caption."""
-    return with_caption(_draw(curves, DESKTOP), curves.caption + HINT, anchor).html
+    hint = "" if isinstance(curves, MetricPaths) else HINT  # A path's markers only have tooltips.
+    return with_caption(_draw(curves, DESKTOP), curves.caption + hint, anchor).html
 
 
 def _draw(curves: Curves, width: int) -> str:

@@ -106,7 +106,7 @@ def test_the_data_frame_is_sorted_by_numeric_axis_value(tmp_path):
     sweep = msgspec.structs.replace(over("rate=100,9"), variants=SWEEP.variants[1:])
     rows = run_sweep(sweep, tmp_path, "local").ordered()
     frame = rows.frame("availability")
-    assert frame.columns[5:] == ["grid_label", "grid_rate", "availability"]
+    assert frame.columns[5:] == ["grid_label", "grid_rate", "key", "availability"]
     assert frame["grid_rate"].to_list() == [9, 100]
 
 
