@@ -24,7 +24,7 @@ def servers(
         list[str] | None,
         typer.Argument(
             metavar="[install [NAME...]]",
-            help="Install the servers of the named policies, or all servers that are missing.",
+            help="Install the servers of the named policies, or all that are missing or outdated.",
         ),
     ] = None,
     server_path: options.ServerPath = [],  # noqa: B006 (Typer only reads this list.)
@@ -51,12 +51,14 @@ def servers(
 def list_or_install(
     chosen: Mapping[str, type[Database]], server_path: Sequence[str], install: bool, as_json: bool
 ) -> None:
-    """Print the servers of the chosen policies, after installing the missing ones if `install`."""
-    from capray.addons.real_servers.installation import look_for_server
+    """Print the servers of the chosen policies, after installing any missing or outdated ones."""
+    from capray.addons.real_servers.installation import is_outdated, look_for_server
 
     found = {name: look_for_server(database, server_path) for name, database in chosen.items()}
     if install:
-        missing = [name for name in chosen if found[name].problem]
+        missing = [
+            name for name, it in found.items() if it.problem or is_outdated(chosen[name], it)
+        ]
         for number, name in enumerate(missing, 1):
             found[name] = _install(chosen[name], server_path, f"{number} of {len(missing)}")
     _print_servers(chosen, found, as_json, after_installing=install)
@@ -86,7 +88,7 @@ def _print_servers(
     after_installing: bool,
 ) -> None:
     """Print the table of servers, and then a line on standard error for whatever is lacking."""
-    from capray.addons.real_servers.installation import find_other_problems
+    from capray.addons.real_servers.installation import find_other_problems, is_outdated
 
     rows = [("Policy", "Server", "Version", "Directory")]
     for name, server in found.items():
@@ -101,6 +103,8 @@ def _print_servers(
     notes = list(missing.values())
     if missing and not after_installing:
         notes = [f"install the missing servers with `capray servers install {' '.join(missing)}`"]
+    if old := [name for name, server in found.items() if is_outdated(databases[name], server)]:
+        notes.append(f"replace the outdated servers with `capray servers install {' '.join(old)}`")
     sys.stdout.flush()
     for note in (*notes, *find_other_problems(list(databases.values()))):
         print_note(note)

@@ -183,7 +183,7 @@ class Database(ABC):
         return [self.paths[self.programs[0]], "--version"]
 
     @classmethod
-    def settings_of_release(cls, version: str) -> dict[str, str]:
+    def settings_of_release(cls, version: str) -> dict[str, Any]:
         """Return the policy's settings that describe an installed version, such as `version`.
 
         A real trial that does not give one of these settings gets its value.

@@ -64,8 +64,6 @@ def with_installed_release(
     The trial is then stored with that release, and compared with its model.
     """
     database = find_database(policy, where.databases)
-    if "version" not in database.supported_settings:
-        return dict(settings)
     release = database.settings_of_release(look_for_server(database, where.server_path).version)
     given = {name.removesuffix("_us") for name in settings}
     return {**settings, **{name: value for name, value in release.items() if name not in given}}
@@ -87,6 +85,12 @@ def look_for_server(database: type[Database], server_path: Sequence[str] = ()) -
     except InputError as error:
         return FoundServer(problem=str(error).removeprefix("engine: "))
     return FoundServer(version, paths.get("jars") or os.path.dirname(paths[database.programs[0]]))
+
+
+def is_outdated(database: type[Database], server: FoundServer) -> bool:
+    """Return whether `server` comes from an installation of capray's own with older releases."""
+    is_own = Path(server.directory).is_relative_to(requirements.installation_directory(database))
+    return is_own and requirements.is_installation_outdated(database)
 
 
 def find_other_problems(databases: Sequence[type[Database]]) -> Iterator[str]:

@@ -14,9 +14,9 @@ import gc
 import json
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -174,6 +174,15 @@ class Node:
         )
         raise self._start_error(problem + last_error)
 
+    @asynccontextmanager
+    async def _start_step(self, goal: str, further_s: float = 0) -> AsyncIterator[None]:
+        """Limit the time of one step of the start, and name its `goal` in the error."""
+        try:
+            async with asyncio.timeout(BOOT_TIMEOUT_S + further_s):
+                yield
+        except TimeoutError:
+            raise self._start_error(f"timed out while it tried to {goal}") from None
+
     def _start_error(self, problem: str) -> RuntimeError:
         return RuntimeError(
             f"{self.database.name} on node {self.number} {problem}; "
@@ -185,7 +194,7 @@ class Node:
         happens if the plan has no first leader.
         """
         if self.plan.first_leader is not None:
-            async with asyncio.timeout(BOOT_TIMEOUT_S):
+            async with self._start_step("prepare its data"):
                 await self.database.prepare(self.keys, self.plan.first_leader)
 
     async def settle(self) -> None:
@@ -195,12 +204,12 @@ class Node:
         self.database.is_prepared = True
         if self.plan.first_leader is not None:
             await self.wait_until_ready()
-        async with asyncio.timeout(BOOT_TIMEOUT_S):
+        async with self._start_step("connect its client"):
             await self.database.start_client(self.keys)
 
     async def warm_up(self) -> None:
         """Let the database warm up, and exempt all objects so far from garbage collection."""
-        async with asyncio.timeout(BOOT_TIMEOUT_S + 2 * self.database.warm_up_time_us() / 1e6):
+        async with self._start_step("warm up", 2 * self.database.warm_up_time_us() / 1e6):
             await self.database.warm_up(self.keys)
         gc.freeze()  # A full collection of Ray's objects would stall the client for 50 ms.
 
@@ -208,7 +217,7 @@ class Node:
         """Return the database's facts about the cluster, or none if no leader was waited for."""
         if self.plan.first_leader is None:
             return {}
-        async with asyncio.timeout(BOOT_TIMEOUT_S):
+        async with self._start_step("describe its cluster"):
             return await self.database.describe_cluster()
 
     async def begin(self, origin_s: float, started_at: str = "unknown") -> None:

@@ -102,6 +102,13 @@ def installation_directory(database: type[Database]) -> Path:
     return Path(data, "capray", "servers", re.sub(r"\W", "-", database.policy))
 
 
+def is_installation_outdated(database: type[Database]) -> bool:
+    """Return whether `capray servers install` has installed other releases than it would today."""
+    complete = installation_directory(database) / COMPLETE
+    pins = {*database.conda_packages, *database.maven_artifacts}
+    return complete.exists() and not pins <= set(complete.read_text().split())
+
+
 def find_server(
     database: type[Database],
     server_path: Sequence[str],
@@ -130,6 +137,11 @@ def find_server(
         own = installation_directory(database)
         if not os.path.exists(own / COMPLETE):
             raise
+        if is_installation_outdated(database):
+            warn_input(
+                f"capray's own installation of {database.name} is outdated; replace it with "
+                f"`capray servers install {database.policy}`"
+            )
         return examine([*server_path, str(own)])
 
 

@@ -17,6 +17,8 @@ Count = Annotated[int, Meta(ge=1)]
 Time = Annotated[int, Meta(ge=1)]  # microseconds
 Pause = Annotated[int, Meta(ge=0)]  # microseconds, and 0 is allowed
 
+EARLY_COMMIT_FIX = (3, 9, 3)  # The first release without the bug ZOOKEEPER-4394.
+
 
 class ZooKeeperSettings(Settings, frozen=True):
     """The settings of ZooKeeper 3.8 and of its clients.
@@ -65,8 +67,8 @@ class ZooKeeperSettings(Settings, frozen=True):
         zookeeper.snapshotSizeFactor of 0.33. A negative factor corresponds to false.
     fails_on_early_commit: Whether followers have the bug ZOOKEEPER-4394, which version 3.9.3 fixed.
         With the bug, a follower restarts its election if an earlier proposal is committed between
-        NEWLEADER and UPTODATE and no newer proposal has arrived. The default is true, as in version
-        3.8.0.
+        NEWLEADER and UPTODATE and no newer proposal has arrived. The default is false, as in
+        version 3.10.
     read_mode: How clients read. With local, the default and the behaviour of getData, the connected
         server responds at once. With sync, the client calls sync() before each read.
     read_only_mode: Whether a server without a quorum serves reads from its own log. On real servers,
@@ -95,6 +97,7 @@ class ZooKeeperSettings(Settings, frozen=True):
     """
 
     usual: ClassVar = {"tick_time": ("2s", "1s", "500ms"), "sync_limit": ("5", "10", "2")}
+    former_defaults: ClassVar = {3: {"fails_on_early_commit": True}}
 
     tick_time_us: Annotated[int, Meta(ge=1000)] = 2_000_000
     tick_phase_us: int | None = None
@@ -109,7 +112,7 @@ class ZooKeeperSettings(Settings, frozen=True):
     leader_port_us: Pause = 7_000
     commit_log_count: Count = 500
     txn_log_sync: bool = True
-    fails_on_early_commit: bool = True
+    fails_on_early_commit: bool = False
     read_mode: Literal["local", "sync"] = "local"
     sessions: Literal["split", "shared"] = "split"
     session_timeout_us: Time = 10_000_000

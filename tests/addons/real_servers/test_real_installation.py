@@ -90,3 +90,21 @@ def test_only_a_busy_machine_gets_a_warning(monkeypatch):
     requirements.warn_if_busy()
     with pytest.warns(InputWarning, match="too busy"):
         requirements.warn_if_busy()
+
+
+def test_an_outdated_installation_is_named_and_replaced(add_program, tmp_path, capsys):
+    add_program("micromamba", CONDA)
+    servers(["install", "mysql"])
+    complete = tmp_path / "capray/servers/mysql" / requirements.COMPLETE
+    current = complete.read_text()
+    complete.write_text("mysql-server=8.4.2\n")
+    capsys.readouterr()
+    servers([])
+    assert "outdated servers with `capray servers install mysql`" in capsys.readouterr().err
+    with pytest.warns(
+        InputWarning, match="outdated; replace it with `capray servers install mysql`"
+    ):
+        requirements.find_server(find_database("mysql"), (), None, {})
+    servers(["install", "mysql"])
+    assert complete.read_text() == current
+    assert "outdated" not in capsys.readouterr().err

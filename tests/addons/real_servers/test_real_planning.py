@@ -268,3 +268,14 @@ def test_a_real_trial_has_the_installed_release_unless_it_names_one(
     assert (
         installation.with_installed_release("etcd", given, EngineConfig(engine="real")) == expected
     )
+
+
+@pytest.mark.parametrize(
+    ("version", "has_bug"), [("3.8.0", True), ("3.9.3", False), ("3.10.0", False)]
+)
+def test_a_real_zookeeper_is_compared_with_its_own_release(monkeypatch, version, has_bug):
+    monkeypatch.setattr(
+        installation, "look_for_server", lambda *_: installation.FoundServer(version)
+    )
+    settings = installation.with_installed_release("zookeeper", {}, EngineConfig(engine="real"))
+    assert settings == ({"fails_on_early_commit": True} if has_bug else {})

@@ -60,7 +60,12 @@ def differences(scenario, record):
         ("mysql", GROUP, TWO_CRASHES, ""),
         ("patroni", {"full_disk": "wal"}, [FULL_DISK], "full WAL disk"),
         ("patroni", {}, [FULL_DISK], ""),
-        ("zookeeper", QUICK_TICKS, [FOLLOWER_LOST_EARLIER, LEADER_LOST], "ZOOKEEPER-4685"),
+        (
+            "zookeeper",
+            QUICK_TICKS | {"fails_on_early_commit": True},
+            [FOLLOWER_LOST_EARLIER, LEADER_LOST],
+            "ZOOKEEPER-4685",
+        ),
         ("zookeeper", QUICK_TICKS, [FOLLOWER_LOST_EARLIER, LEADER_LOST], "initLimit lasts 5 s."),
         ("zookeeper", QUICK_TICKS, [LEADER_LOST], ""),
         ("zookeeper", QUICK_TICKS, [FOLLOWER_LOST_EARLIER], ""),

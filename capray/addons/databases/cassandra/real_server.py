@@ -105,7 +105,7 @@ class Cassandra(Database):
     start_cpu_s = 20
     programs = ("java",)
     jar = "*cassandra-*5.0*.jar"
-    maven_artifacts = ("org.apache.cassandra:cassandra-all:5.0.4",)
+    maven_artifacts = ("org.apache.cassandra:cassandra-all:5.0.9",)
     libraries = ("cassandra",)
     supported_settings = (
         *("read_consistency", "write_consistency", "replication_factor", "read_repair"),

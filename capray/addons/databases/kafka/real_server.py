@@ -70,7 +70,7 @@ class Kafka(LogDatabase):
     programs = ("java",)
     jar = "kafka_2.13-4.*.jar"
     maven_artifacts = (
-        "org.apache.kafka:kafka_2.13:4.1.1",
+        "org.apache.kafka:kafka_2.13:4.4.0",
         "org.apache.logging.log4j:log4j-slf4j-impl:2.24.3",  # Without it, Kafka writes no log.
     )
     libraries = ("confluent_kafka",)

@@ -1,4 +1,4 @@
-"""Real MySQL 8.4 servers, used through aiomysql.
+"""Real servers of MySQL 8.4 or 9, used through aiomysql.
 
 The servers are a source with asynchronous or semisynchronous replicas, or the members of a group in
 Group Replication. With a source, one node also runs the operator that promotes a replica.
@@ -39,7 +39,7 @@ RECOVERY_USER = """change replication source to source_user = 'repl', source_pas
 for channel 'group_replication_recovery'"""
 USERS = """set sql_log_bin = 0;
 create user admin, app;
-create user repl identified with mysql_native_password by 'repl';
+create user repl identified by 'repl';
 grant all on *.* to admin, repl;
 grant all on trial.* to app;"""
 # Small buffers and few threads let several servers share a machine.
@@ -47,7 +47,6 @@ BASE_OPTIONS = """[mysqld]
 socket = mysql.sock
 mysqlx = OFF
 skip_name_resolve = ON
-mysql_native_password = ON
 tls_version =
 auto_generate_certs = OFF
 innodb_buffer_pool_size = 32M
@@ -76,7 +75,7 @@ class MySql(Database):
     name = "MySQL"
     policy = "mysql"
     programs = ("mysqld",)
-    conda_packages = ("mysql-server=8.4.2",)
+    conda_packages = ("mysql-server=9.6.0",)
     libraries = ("aiomysql",)
     client_port = sql.PORT
     memory_mb = 620
@@ -93,10 +92,10 @@ class MySql(Database):
     )
 
     def check_version(self, version: str, given_settings: Mapping[str, Any]) -> None:
-        if not version.startswith("8.4."):
+        if not version.startswith(("8.4.", "9.")):
             raise InputError(
-                f"engine: real MySQL servers need MySQL 8.4, but {self.paths['mysqld']} is version "
-                f"{version}; install it with `capray servers install mysql`, or use --server-path"
+                f"engine: real MySQL servers need MySQL 8.4 or 9, but {self.paths['mysqld']} is "
+                f"version {version}; install it with `capray servers install mysql`, or use --server-path"
             )
 
     def files(self) -> dict[str, str]:
@@ -255,6 +254,10 @@ class MySql(Database):
             "plugin_load": "group_replication.so",
             f"{prefix}group_name": "aaaaaaaa-aaaa-aaaa-aaaa-aaaaaaaaaaaa",
             f"{prefix}start_on_boot": "OFF",
+            # MySQL 9 requires TLS by default, which these servers have no certificates for.
+            f"{prefix}ssl_mode": "DISABLED",
+            f"{prefix}recovery_use_ssl": "OFF",
+            f"{prefix}recovery_get_public_key": "ON",
             f"{prefix}local_address": members[self.node],
             f"{prefix}group_seeds": ",".join(members),
             **{prefix + name: getattr(self.settings, prefix + name) for name in GROUP_SETTINGS},

@@ -28,6 +28,7 @@ from capray.policies.mysql.settings import MySqlSettings
 OPERATOR_PORT = 3000
 RECEIVED = "select received_transaction_set from performance_schema.replication_connection_status"
 FOLLOW = """change replication source to source_host = %s, source_auto_position = 1,
+source_ssl = 0, get_source_public_key = 1,
 source_user = 'repl', source_password = 'repl', source_connect_retry = %s, source_retry_count = %s"""
 
 

@@ -82,7 +82,7 @@ class Patroni(Database):
     settings: PatroniSettings
     programs = ("patroni", "etcd", "postgres")
     program_directories = ("/usr/lib/postgresql/*/bin", sysconfig.get_path("scripts"))
-    conda_packages = ("postgresql=15.18", "etcd=3.4.16")
+    conda_packages = ("postgresql=18.6", "etcd=3.4.16")
     install_hint = f"`{command_to_install_extra('real')}`"
     libraries = ("asyncpg", "aiohttp")
     supported_settings = (

@@ -42,7 +42,7 @@ class Postgres(Database):
     settings: RdbmsSettings
     programs = ("postgres", "initdb")
     program_directories = ("/usr/lib/postgresql/*/bin",)
-    conda_packages = ("postgresql=15.18",)
+    conda_packages = ("postgresql=18.6",)
     libraries = ("asyncpg",)
     supported_settings = ("server", "query_timeout_us", "connect_timeout_us")
     client_port = PORT

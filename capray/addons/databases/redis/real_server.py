@@ -46,7 +46,7 @@ class Redis(Database):
     name = "Redis"
     policy = "redis"
     programs = ("redis-server",)
-    conda_packages = ("redis-server=7.0.12",)
+    conda_packages = ("redis-server=8.8.0",)
     libraries = ("redis",)
     client_port = SERVER_PORT
     operator_actions = ("switchover",)

@@ -72,6 +72,7 @@ from capray.addons.databases.zookeeper.config_jvm import (
     keep_flags_of_server,
     variables_of,
 )
+from capray.policies.zookeeper.settings import EARLY_COMMIT_FIX
 
 _TIMES = {
     "tickTime": "tick_time",
@@ -251,9 +252,9 @@ def complete_zookeeper(draft: Draft) -> None:
         note = "Bitnami's image has the default maxSessionTimeout=40000, whatever the tickTime."
         draft.assume(note, max_session_timeout="40s")
     # Confluent's images have version numbers of their own, and a tag of two numbers is the latest.
-    if draft.version[:1] == (3,) and (*draft.version, 99, 99)[:3] >= (3, 9, 3):
-        note = "This version of ZooKeeper has fixed the bug ZOOKEEPER-4394."
-        draft.assume(note, fails_on_early_commit=False)
+    if draft.version[:1] == (3,) and (*draft.version, 99, 99)[:3] < EARLY_COMMIT_FIX:
+        note = "This version of ZooKeeper has the bug ZOOKEEPER-4394."
+        draft.assume(note, fails_on_early_commit=True)
 
 
 def _ignores(entry: Entry, section: Section, setting: str) -> str:

@@ -7,7 +7,8 @@ copy of the write. The sequence numbers of those znodes are the positions in the
 
 import asyncio
 import json
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import cached_property
@@ -15,8 +16,9 @@ from typing import Any
 from urllib.parse import quote
 
 from capray.addons.real_servers.database import Database, LogEntry, Rejected
+from capray.errors import invalid_value
 from capray.policies.zookeeper.read_only_mode import NOT_READ_ONLY
-from capray.policies.zookeeper.settings import ZooKeeperSettings
+from capray.policies.zookeeper.settings import EARLY_COMMIT_FIX, ZooKeeperSettings
 
 CLIENT_PORT = 2181
 LOG = "/log"
@@ -67,7 +69,7 @@ class ZooKeeper(Database):
     jar = "zookeeper*.jar"
     program_directories = (DEBIAN_DIRECTORY,)
     maven_artifacts = (
-        "org.apache.zookeeper:zookeeper:3.8.0",
+        "org.apache.zookeeper:zookeeper:3.10.0",
         # The server needs these libraries, but ZooKeeper's POM does not bring them along.
         "io.dropwizard.metrics:metrics-core:4.1.12.1",
         "org.xerial.snappy:snappy-java:1.1.7.7",
@@ -76,8 +78,19 @@ class ZooKeeper(Database):
     supported_settings = (
         *("tick_time_us", "init_limit", "sync_limit", "connect_to_learner_master_limit", "voters"),
         *("read_mode", "sessions", "session_timeout_us", "read_only_mode"),
-        *("min_session_timeout_us", "max_session_timeout_us"),
+        *("min_session_timeout_us", "max_session_timeout_us", "fails_on_early_commit"),
     )
+
+    @classmethod
+    def settings_of_release(cls, version: str) -> dict[str, Any]:
+        release = tuple(map(int, re.findall(r"\d+", version)))
+        return {"fails_on_early_commit": True} if () < release < EARLY_COMMIT_FIX else {}
+
+    def check_version(self, version: str, given_settings: Mapping[str, Any]) -> None:
+        has_bug = bool(self.settings_of_release(version))
+        if given_settings.get("fails_on_early_commit", has_bug) != has_bug:
+            accepts = f"{str(has_bug).lower()}, as in the installed ZooKeeper {version}"
+            raise invalid_value("setting fails_on_early_commit", not has_bug, accepts)
 
     def version_command(self) -> list[str]:
         return self._java("org.apache.zookeeper.version.VersionInfoMain")

@@ -2,5 +2,5 @@
 
 HARMLESS_SETTINGS = (
     {"commit_log_count": 2, "txn_log_sync": False},  # Followers often need a snapshot.
-    {"fails_on_early_commit": False},
+    {"fails_on_early_commit": True},
 )

@@ -167,7 +167,7 @@ READ = {
     ),
     "a registry precedes the official image": (
         compose(z="image: 'docker.io/zookeeper:3.9.2'"),
-        (1, {"sync_limit": 2, "fails_on_early_commit": None}, []),
+        (1, {"sync_limit": 2, "fails_on_early_commit": True}, []),
     ),
     "an image does not read a variable with joined words": (
         compose(z="image: bitnami/zookeeper, environment: [ZOO_SYNCLIMIT=9]"),
