@@ -25,7 +25,7 @@ def test_a_crash_leaves_out_the_clients_that_died_with_their_host(run):
 
 
 def test_a_gap_between_sparse_writes_is_not_called_an_outage(run):
-    out = run("cassandra --fault pause=20s")
+    out = run("cassandra --fault pause=20s --rate 8")
     assert "There was no write outage." in out
     assert "Write outage at most" not in out
 
