@@ -70,6 +70,11 @@ def test_a_few_successes_in_a_group_do_not_hide_shards_that_keep_failing():
     assert bounds_s(outage) == (49, 50)
 
 
+def test_a_shard_that_fails_until_the_end_does_not_recover_with_its_group():
+    failing = writes("b", [at / 2 for at in range(20, 199)], "fail")
+    assert outage_after_crash(writes("a", range(100)), failing).never_ended
+
+
 def isolate_leader(lost_s, failed_s):
     """Return the metrics of a leader that is isolated from 10 s to 20 s, and replaced at 15 s."""
     kept = writes("x", [4], node=0) + writes("x", range(16, 30))

@@ -453,7 +453,16 @@ def longest_possible_rpo(record, lost):
         for op in filter(is_write, requests(record))
     ]
     starts = [fault["at"] for fault in record["faults"]]
-    return bounds.lossy_gaps_us(writes, starts, max(map(due, requests(record))))
+    untested = []
+    if len(starts) == 1:
+        [fault] = record["faults"]
+        at, side = fault["at"], serving(record, fault["at"])
+        if fault["groups"] and leader_at(record, at) not in side:
+            later = [it.sent for it in writes if it.sent >= at and it.client not in side]
+            untested = [(at, min([fault["until"], *later]))]
+        elif fault["kind"].startswith("crash") and leader_at(record, at) in fault["nodes"]:
+            untested = [(max([0, *(it.sent for it in writes if it.sent < at)]), at)]
+    return bounds.lossy_gaps_us(writes, starts, max(map(due, requests(record))), untested)
 
 
 def has_promised_shape(record, fault):

@@ -98,16 +98,20 @@ def unit_bounds_us(unit, faults, vouched=(), watched=()):
 
 
 def _group_outages(group, faults):
-    """Return [start, end, is at a fault] for each time in which a whole group of shards failed."""
-    outages, recovered = [], -inf
-    for start, end in pairwise(sorted([faults.begins, *(it.over for it in group.good)])):
+    """Return (start, end, is at a fault) for each time in which a group of shards was failing."""
+    periods = []
+    for start, end in pairwise([*sorted([faults.begins, *(it.over for it in group.good)]), inf]):
         failed = [it for it in group.bad if start <= it.sent < end]
+        if periods and any(it.sent <= periods[-1][1] + SECOND_US for it in failed):
+            periods[-1] = periods[-1][0], end, periods[-1][2] + failed
+        elif failed:
+            periods.append((start, end, failed))
+    outages = []
+    for start, end, failed in periods:
         is_at_fault = any(start - SECOND_US <= at <= end for at in faults.edges)
-        if any(it.sent <= recovered + SECOND_US for it in failed):
-            outages[-1][1] = end
-        elif failed and (is_at_fault or len({it.shard for it in failed}) > 1):
-            outages.append([start, end, is_at_fault])
-            recovered = end
+        is_shared = is_at_fault or len({it.shard for it in failed}) > 1
+        if is_shared and end + SECOND_US <= faults.last_request:
+            outages.append((start, end, is_at_fault))
     return outages
 
 
@@ -155,14 +159,15 @@ def worst(bounds):
     return tuple(map(max, zip(*bounds)))
 
 
-def lossy_gaps_us(writes, starts, last_request):
-    """Return the upper bound of the RPO of a trial with one leader, apart from untested faults.
+def lossy_gaps_us(writes, starts, last_request, untested=()):
+    """Return the upper bound of the RPO of a trial with one leader.
 
-    In `writes`, `is_ok` is false for the lost ones. `starts` has the start of each fault.
+    In `writes`, `is_ok` is false for the lost ones. `starts` has the start of each fault, and
+    `untested` the periods in which a struck leader got no write.
     """
     losers = {it.client for it in writes if not it.is_ok}
     tests = [it.sent for it in writes if it.is_ok and it.client in losers]
-    periods = []
+    periods = list(untested)
     for lost in (it for it in writes if not it.is_ok):
         since = max((at for at in tests if at <= lost.sent), default=writes[0].sent)
         since = min((at for at in starts if since <= at <= lost.sent), default=since)

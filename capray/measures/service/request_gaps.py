@@ -14,8 +14,7 @@ or of one named client. capray.measures.service.outages chooses the units. One r
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Hashable, Iterator, Sequence
-from itertools import chain, groupby, pairwise
-from operator import itemgetter
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 import numpy as np
@@ -83,7 +82,7 @@ class Outage(NamedTuple):
 
 
 class _GroupOutage(NamedTuple):
-    """A time in which a whole group of shards failed, and whether a fault began or ended in it."""
+    """A time in which a group of shards was failing, and whether a fault began or ended in it."""
 
     since: int
     until: int
@@ -187,11 +186,12 @@ class UnitRequests(NamedTuple):
             yield self.longest(own, shard, [*healthy, *self._shared_outages(own, of_group)])
 
     def _group_outages(self, positions: Times, shards: Times) -> list[_GroupOutage]:
-        """Return the times in which the whole group of shards with these requests failed.
+        """Return the times in which the group of shards with these requests was failing.
 
-        Such a time is a gap between the group's successes in which several shards failed, or one
-        did at the start or the end of a fault. It includes the failures of the following second,
-        because clients learn of a recovery at different times. `shards` has each request's shard.
+        Such a time runs from the group's last success before a failure to the first success that a
+        second without failures follows, because clients learn of a recovery at different times. It
+        counts if several shards failed in it, or one did at the start or the end of a fault.
+        `shards` has the shard of each request in the history.
         """
         ops, edges = self.units.seen.history, self.units.seen.calendar.edges
         failed = positions[self.failed[positions]]
@@ -201,18 +201,19 @@ class UnitRequests(NamedTuple):
         starts, ends, _ = self._gaps(positions, ops.due[good], ops.complete[good], ())
         failed = failed[np.argsort(ops.due[failed], kind="stable")]
         gaps = np.searchsorted(starts[1:], ops.due[failed], "right").tolist()
-        outages: list[_GroupOutage] = []
-        recovered_us = -NEVER_US
-        for gap, run in groupby(zip(gaps, failed.tolist()), key=itemgetter(0)):
-            if gap == len(good):  # No success has ended this gap.
-                break
-            since, until, failures = int(starts[gap]), int(ends[gap]), [it for _, it in run]
+        periods: list[tuple[int, int, set[int]]] = []
+        for gap, due, shard in zip(gaps, ops.due[failed].tolist(), shards[failed].tolist()):
+            since, failing = int(starts[gap]), set[int]()
+            if periods and due <= periods[-1][1] + RESOLUTION_US:
+                since, _, failing = periods.pop()
+            failing.add(shard)
+            periods.append((since, int(ends[gap]) if gap < len(good) else NEVER_US, failing))
+        outages = []
+        for since, until, failing in periods:
             is_at_fault = bisect_left(edges, since - RESOLUTION_US) < bisect_right(edges, until)
-            if ops.due[failures[0]] <= recovered_us + RESOLUTION_US:
-                outages[-1] = outages[-1]._replace(until=until)
-            elif is_at_fault or len(set(shards[failures].tolist())) > 1:
+            has_ended = until + RESOLUTION_US <= self.last_request_us
+            if has_ended and (is_at_fault or len(failing) > 1):
                 outages.append(_GroupOutage(since, until, is_at_fault))
-                recovered_us = until
         return outages
 
     def _shared_outages(self, positions: Times, of_group: Sequence[_GroupOutage]) -> list[Span]:
