@@ -244,3 +244,8 @@ def test_a_trial_loses_a_write_only_if_its_partition_outlasts_the_failover(lengt
     settings = {"promote_after": "3s", "errant_transactions": "discard"}
     scenario = {"policy": "mysql", "nodes": 3, "faults": [cut], "settings": settings}
     assert capray.measure(capray.simulate(scenario))["lost_a_write"] is has_loss
+
+
+def test_a_verdict_that_is_unknown_in_every_trial_is_summarized_as_unknown(tmp_path):
+    summary = store(tmp_path, trials("mine", 3, 8, linearizable="unknown")).summary("linearizable")
+    assert summary["mean", "reading", "omitted"].rows() == [(None, "unknown", 3)]

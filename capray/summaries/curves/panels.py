@@ -341,7 +341,7 @@ def _title_in(column: str, rows: Sequence[Row]) -> str:
 
 def measured_metric(column: str, rows: Sequence[Row]) -> Metric:
     """Return the `Metric` for a column of `rows`. A boolean column is plotted as `% of trials`."""
-    if column == "linearizable" or is_true_or_false(rows, column):
+    if is_true_or_false(rows, column):
         return Metric(column, _title_in(column, rows), "% of trials", "share")
     return metric_for(column, rows)
 

@@ -58,7 +58,8 @@ class PointSummary(NamedTuple):
 def is_true_or_false(rows: Iterable[Row], column: str) -> bool:
     """Return whether a metric is true or false in these trials, as a checker's verdict is."""
     values = (row.get(column) for row in rows)
-    return column == LOST_A_WRITE or any(isinstance(it, bool) or it in VERDICTS for it in values)
+    is_declared = column in (LOST_A_WRITE, "linearizable")  # Every trial's value may be unknown.
+    return is_declared or any(isinstance(it, bool) or it in VERDICTS for it in values)
 
 
 def summarize_point(rows: Sequence[Row], column: str) -> PointSummary:
