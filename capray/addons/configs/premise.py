@@ -6,7 +6,7 @@ make `--require` fail. A format calls `Draft.settle` if it has found such a valu
 if it had to choose. `table_of_faults/open_premises.py` applies the result to the conditions.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from capray.addons.configs.cluster import NODES, Draft, Metrics, PremiseStatus, StatedPremise
@@ -39,6 +39,9 @@ class Premise:
         settings: The settings that settle the premise if the user or a key gives each of them.
         affects: The metrics that can differ if the premise is false.
         applies: A function that returns whether a completed draft relies on the premise.
+        options: A function that returns the simulated value of those `settings` whose default
+            depends on the cluster, and of any further setting that belongs to the claim. It returns
+            None if no value of the settings says what is simulated.
     """
 
     name: str
@@ -48,6 +51,7 @@ class Premise:
     settings: tuple[str, ...] = ()
     affects: Metrics = "all"
     applies: Callable[[Draft], bool] = lambda draft: True
+    options: Callable[[Draft], Mapping[str, object] | None] = lambda draft: {}
 
 
 def has_several_nodes(draft: Draft) -> bool:
@@ -55,12 +59,21 @@ def has_several_nodes(draft: Draft) -> bool:
     return draft.nodes > 1
 
 
+def coordinator_options(setting: str) -> Callable[[Draft], Mapping[str, object] | None]:
+    """Return `Premise.options` for a setting that lists the voters, which are all nodes by default.
+
+    A node in that list can crash, so the setting cannot describe an external service.
+    """
+    return lambda draft: (
+        None if draft.external_nodes else {setting: draft.setting(setting, [*range(draft.nodes)])}
+    )
+
+
 def nodes_premise(command: str) -> Premise:
     """Return the premise on the number of servers, which `command` lists."""
 
     def claim(draft: Draft) -> str:
-        own = format_count(draft.nodes - len(draft.external_nodes), "node")
-        return f"the cluster has {own}{draft.composition and f' ({draft.composition})'}"
+        return f"the cluster has {draft.composition or format_count(draft.server_count, 'node')}"
 
     return Premise(NODES, claim, command, "give the number as in --nodes {nodes}")
 
@@ -89,7 +102,10 @@ def release_premise(
         version = ".".join(map(str, draft.version))
         return f"the servers have {'the latest release of ' * (len(draft.version) < 3)}version {version}"
 
-    return Premise(RELEASE, claim, command, remedy, settings)
+    def options(draft: Draft) -> Mapping[str, object] | None:
+        return None if any(draft.guesses.get(RELEASE, ())) else {}  # No model fits that release.
+
+    return Premise(RELEASE, claim, command, remedy, settings, options=options)
 
 
 # These premises depend on the kind of the files, and not on the database.
@@ -121,12 +137,15 @@ def state_premises(
     """
     declared = {premise.name for premise in (*premises, *OF_FILES)}
     assert draft.guesses.keys() <= declared, "every guess must leave a declared premise open"
-    values = _simulated_values(policy, draft)
+    simulated = _simulated_values(policy, draft)
     stated = []
     for premise in (*premises, *OF_FILES):
         if not premise.applies(draft):
             continue
         status = _status(premise, draft, given)
+        own = premise.options(draft)
+        values = simulated | {name: format_value(value) for name, value in (own or {}).items()}
+        names = () if own is None else (*_option_names(premise), *own)
         claim = premise.claim if isinstance(premise.claim, str) else premise.claim(draft)
         guesses = draft.guesses.get(premise.name, ()) if status == "open" else ()
         clauses = dict.fromkeys(filter(None, [claim.format_map(values), *guesses]))
@@ -140,14 +159,20 @@ def state_premises(
                 if dump and premise in OF_FILES
                 else premise.command,
                 remedy=premise.remedy.format_map(values),
+                options={name: values[name] for name in names if name not in given},
             )
         )
     return stated
 
 
+def _option_names(premise: Premise) -> tuple[str, ...]:
+    """Return the settings that together settle a premise, or `nodes` for the number of servers."""
+    return (NODES,) if premise.name == NODES else premise.settings
+
+
 def _status(premise: Premise, draft: Draft, given: Collection[str]) -> PremiseStatus:
     """Return what settles a premise. An option outweighs a guess, and a guess any other sign."""
-    settings = {NODES} if premise.name == NODES else set(premise.settings)
+    settings = set(_option_names(premise))
     if settings and settings.issubset(given):
         return "option"
     if premise.name in draft.guesses:
@@ -157,12 +182,16 @@ def _status(premise: Premise, draft: Draft, given: Collection[str]) -> PremiseSt
     return "files" if has_keys or premise.name in draft.settled else "open"
 
 
+def _is_duration(name: str, value: object) -> bool:
+    return name.endswith("_us") and isinstance(value, int)
+
+
 def _simulated_values(policy: str, draft: Draft) -> dict[str, str]:
     """Return the value of each of the policy's settings and of `nodes`, as the options take it."""
     defaults = {
-        name: show_us(field.default) if name.endswith("_us") and field.default else field.default
+        name: show_us(field.default) if _is_duration(name, field.default) else field.default
         for name, field in fields_of(load(policy).Settings).items()
     }
     values = {**defaults, **draft.settings, **draft.overrides}
-    values[NODES] = draft.nodes - len(draft.external_nodes)
+    values[NODES] = draft.server_count
     return {name.removesuffix("_us"): format_value(value) for name, value in values.items()}

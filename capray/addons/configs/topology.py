@@ -41,9 +41,15 @@ def outside_server_pods(draft: Draft, sections: Iterable[Section]) -> list[Secti
 def image_version(draft: Draft) -> tuple[int, ...]:
     """Return the numbers in the tag of the servers' image, such as (8, 0, 39), or else ()."""
     for section in reversed(draft.sections):
-        if tag := _VERSION.search(section.image.rpartition("/")[2]):
-            return tuple(map(int, tag[1].split(".")))
+        if version := parse_version(section.image.rpartition("/")[2]):
+            return version
     return ()
+
+
+def parse_version(image: str) -> tuple[int, ...]:
+    """Return the numbers after the colon in a text such as `mysql:8.0.39-debian`, or else ()."""
+    tag = _VERSION.search(image)
+    return tuple(map(int, tag[1].split("."))) if tag else ()
 
 
 def has_exact_tag(draft: Draft) -> bool:

@@ -58,7 +58,10 @@ SHORTEST = {
             "server.properties": "process.roles=broker,controller\n"
             "controller.quorum.voters=1@a:1,2@b:1,3@c:1"
         },
-        "--nodes=3 --set=default_replication_factor=3 --set=acks=all --accept-unmodelled release",
+        (
+            "--nodes=3 --set=default_replication_factor=3 --set=acks=all "
+            "--set=eligible_leader_replicas=true --accept-unmodelled release"
+        ),
     ),
     "cassandra": (
         {"cassandra.yaml": "endpoint_snitch: SimpleSnitch"},
@@ -255,7 +258,8 @@ def test_every_command_lists_the_open_premise_with_its_value_and_its_check(
     assert [line for line in err.splitlines() if line.startswith("  - ")] == [
         (
             "  - release (open): It is assumed that the servers behave like ZooKeeper 3.8. "
-            "Check `zkServer.sh version`, and accept the premise if the assumption is close enough."
+            "Check the reply to `srvr` on the client port, and accept the premise if the assumption "
+            "is close enough."
         )
     ]
     assert err.endswith(": --accept-unmodelled release\n")
@@ -281,7 +285,8 @@ def test_the_last_line_of_a_failure_is_enough_to_pass_and_the_pass_repeats_each_
     options = "--nodes 2 --total-rate 4 --no-advice --require lost_writes=0"
     accepting = run(files, options)[2].splitlines()[-1].partition(": ")[2]
     status, out, _ = run(files, f"{options} {accepting}")
-    names = accepting.split()[1::2]
+    names = re.findall(r"--accept-unmodelled (\S+)", accepting)
+    assert "--set promote_after=0s" in accepting
     assert status == 0
     assert {"release", "binlog_do_db", "manual-promotion"} < set(names)
     summary = out.partition("The check of lost_writes=0 passed")[2]

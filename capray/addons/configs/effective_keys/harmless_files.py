@@ -1,7 +1,8 @@
 """Recognize the files that often lie beside a cluster's configuration, but set nothing relevant.
 
 A file counts only if every statement in it is of a known, harmless kind. The absence of known keys
-is not enough, because an unknown file may configure a tool that changes the result.
+is not enough, because an unknown file may configure a tool that changes the result. The exception is
+a file that a server mounts, because capray asks for such a file only to search it for settings.
 
 The harmless kinds are a JVM's options for memory and diagnostics, the properties of Log4j, and SQL
 or CQL that creates accounts, or creates and fills ordinary tables. Unlogged tables and MySQL's
@@ -29,6 +30,8 @@ _ACCOUNT_STATEMENT = re.compile(
 _LOG_SWITCH = re.compile(r"(?i)SET\s+SQL_LOG_BIN\s*=\s*\w+$")
 # MySQL's other engines can lose the rows that InnoDB keeps.
 _OTHER_ENGINE = re.compile(r"(?i)\bENGINE\b(?!\s*=?\s*InnoDB\b)")
+_CREATES_TABLE = re.compile(r"(?i)\b(?:CREATE|ALTER)\s+(?:\w+\s+)?TABLE\b")
+_UNLOGGED = re.compile(r"(?i)\bUNLOGGED\b")
 _JVM_FLAG = re.compile(
     r"-X(?:m[snx]|ss|log)\S+|-XX:(?!Flags|VMOptionsFile)\S+|-server|-ea|-verbose:gc"
     r"|-D(?:java|com\.sun\.management|log4j2?|logback|file)\.\S+"
@@ -67,6 +70,22 @@ def recognize_harmless_file(loader: Loader, policy: str) -> HarmlessFile | None:
         schema = Section(entries, policy, kind="code", path=loader.path)
         return HarmlessFile("only tables without relevant options", [schema] if entries else [])
     return None
+
+
+def recognize_mounted_file(loader: Loader, sections: list[Section], policy: str) -> HarmlessFile:
+    """Return what remains of a mounted file in whose `sections` capray understood no key.
+
+    The database's own file keeps its sections, so that a misspelled key is still found. A script
+    that creates tables which can lose writes remains as a risk under the file's name.
+    """
+    text = without_comments(loader.texts[loader.path][1], loader.name)
+    if _CREATES_TABLE.search(text) and (_OTHER_ENGINE.search(text) or _UNLOGGED.search(text)):
+        risk = Section(product=policy, kind="code", path=loader.path, unsafe=[loader.name])
+        return HarmlessFile(
+            "only statements, some of which create tables that can lose writes", [risk]
+        )
+    own = [one for one in sections if one.product == policy and one.kind == "file"]
+    return HarmlessFile("no key that capray knows", own)
 
 
 def _tunes_jvm(line: str) -> bool:

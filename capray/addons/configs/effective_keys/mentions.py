@@ -58,7 +58,9 @@ _SEPARATOR = re.compile(
 )
 # After `NAME=word`, the next item of a list is no value of `word`.
 _NEXT_ITEM = re.compile(r"""(?s)^["']?\s*\n\s*- .*""")
-_VALUE = re.compile(r"""(?:Number\w+\()?[\\"']{0,2}((?:-(?=\d))?[\w*][\w.*-]*)""")
+_VALUE = re.compile(
+    r"""(?:(?:Number\w+|Long|Int32|Double)\()?[\\"']{0,2}((?:-(?=\d))?[\w*][\w.*-]*)"""
+)
 
 
 class Key(NamedTuple):

@@ -7,11 +7,14 @@ some product, and a cluster with the defaults often loses no write where the rea
 from collections import Counter
 from collections.abc import Mapping
 
-from capray.addons.configs.effective_keys.harmless_files import recognize_harmless_file
+from capray.addons.configs.effective_keys.harmless_files import (
+    recognize_harmless_file,
+    recognize_mounted_file,
+)
 from capray.addons.configs.effective_keys.mentions import find_mentions
 from capray.addons.configs.entries import Section, last_value, normalize
 from capray.addons.configs.file_formats.comments import without_comments
-from capray.addons.configs.file_formats.containers import is_tool
+from capray.addons.configs.file_formats.containers import is_mounted, is_tool
 from capray.addons.configs.file_formats.loader import Loader
 from capray.addons.configs.products import formats, product_by_keys, product_by_name
 from capray.addons.configs.values import find_keys, keys_by_name
@@ -58,6 +61,8 @@ def select_product(
             notes.append(f"The files also hold {section.refused}, which is not simulated.")
         if policy and not is_understood:
             harmless = recognize_harmless_file(loader, policy) if has_understood_file else None
+            if harmless is None and has_understood_file and is_mounted(loader.path, sections):
+                harmless = recognize_mounted_file(loader, own, policy)
             if harmless is None or _find_mentioned_key(loader, policy):
                 raise _refuse_unknown_file(loader, own, policy)
             own[:] = harmless.sections

@@ -5,8 +5,8 @@ containers, such as applications, exporters and consoles, contribute only their 
 """
 
 import re
-from collections.abc import Sequence
-from pathlib import PurePosixPath
+from collections.abc import Iterable, Sequence
+from pathlib import Path, PurePosixPath
 
 from capray.addons.configs.cluster import ASSUMED_NODES
 from capray.addons.configs.entries import (
@@ -58,6 +58,9 @@ _CONFIG_FILE = re.compile(r"[\w.-]{1,60}\.(?:conf|cfg|cnf|properties|ya?ml|env|j
 _CONFIG_DIRECTORY = re.compile(r"conf(?:ig)?(?:\.d)?|\w+\.co?nf(?:ig)?\.d")
 # Only these places count, because a password in a command can look like the name of a file.
 _BEFORE_FILE = r"(?:config[-_]file|defaults-(?:extra-)?file|--config)[= ]|-server |-sentinel "
+_SECRET = re.compile(
+    r"(?i)key(?:file|store|tab|s?(?![a-z]))(?<!valkey)|secret|passw|pgpass|credential|cert|ssl|tls|\.(?:pem|crt)$"
+)
 _DATA_DIRECTORY = re.compile(r"(?:/var/lib|/bitnami)/[\w/-]+|/(?:[\w-]*data(?:log)?)(?:/db)?")
 
 
@@ -148,12 +151,24 @@ def is_data_directory(path: str) -> bool:
     return bool(_DATA_DIRECTORY.fullmatch(path.rstrip("/")))
 
 
+def is_named_like_secret(name: str) -> bool:
+    """Return whether a file's name suggests a key, a certificate or a password."""
+    return bool(_SECRET.search(name))
+
+
+def is_mounted(path: Path, sections: Iterable[Section]) -> bool:
+    """Return whether a server uses a file or a directory with the name of a file or its parent."""
+    used = {PurePosixPath(name).name for one in sections if one.product for name in one.unread}
+    return not used.isdisjoint((path.name, path.absolute().parent.name))
+
+
 def is_configuration(target: str) -> bool:
     """Return whether a path in a container is that of a server's configuration or its directory."""
     path = PurePosixPath(target)
     if path.name.startswith(".") or re.search(any_format("other_files"), path.name):
         return False
-    is_own = path.parent.name == "etc" and product_by_name(path.name)
+    is_in_etc = path.parent.name == "etc" and not is_named_like_secret(path.name)
+    is_own = is_in_etc and product_by_name(path.name)
     return bool(
         is_own or _CONFIG_DIRECTORY.fullmatch(path.name) or _CONFIG_FILE.fullmatch(path.name)
     )

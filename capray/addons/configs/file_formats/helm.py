@@ -77,18 +77,22 @@ def values_sections(values: Cursor, chart_name: str = "", origin: str = "") -> l
     unknown chart gives one section that is refused.
     """
     _mark_disabled_blocks(values)
-    own = _chart_sections(values, chart_name, origin)
+    own = _chart_sections(values, chart_name, origin, _hint(values, chart_name))
     if own and (not own[0].refused or own[0].kind != "unknown" or chart_name):
         return own
     subcharts = [
         section
         for block in values.children()
         if _is_subchart(block, values)
-        for section in _chart_sections(block, block.key, "")
+        for section in _chart_sections(block, block.key, "", _hint(block, block.key))
     ]
     if own and all(s.product != own[0].product or s.kind == "unknown" for s in subcharts):
         return own  # The subcharts only serve a database whose chart is unknown.
-    return subcharts or [_unknown(chart_name, "")]
+    if subcharts or chart_name or _image(values):
+        return subcharts or [_unknown(chart_name, "")]
+    # The product that the user has requested is the weakest hint, because it concerns all files.
+    requested = _chart_sections(values, "", "", values.loader.policy)
+    return requested if requested and not requested[0].refused else [_unknown("", "")]
 
 
 def _mark_disabled_blocks(values: Cursor) -> None:
@@ -138,7 +142,7 @@ class Evidence:
         chart: The chart that is tried.
         chart_name: The name that a release or a parent chart gives, or "".
         origin: The repository that a release gives, or "".
-        hint: The chart's, the image's or the file's name, if that names a database.
+        hint: The chart's, the image's, the file's or the requested name, if that names a database.
     """
 
     values: Cursor
@@ -239,9 +243,8 @@ def _contradiction(evidence: Evidence) -> str:
     return next((cause.format(result) for cause, result in results if result), "")
 
 
-def _chart_sections(values: Cursor, chart_name: str, origin: str) -> list[Section]:
+def _chart_sections(values: Cursor, chart_name: str, origin: str, hint: str) -> list[Section]:
     """Return the sections of one chart, or none if nothing suggests a database."""
-    hint = _hint(values, chart_name)
     nearest, refused = refused_by_name(f"{hint} {_image(values)}")
     if refused:
         return [Section(product=nearest, nodes=1, kind="chart", refused=refused)]

@@ -6,9 +6,11 @@ override or refer to others of their kind.
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import chain
 
 from capray.addons.configs.entries import Place, Section
 from capray.addons.configs.file_formats import compose, helm
+from capray.addons.configs.file_formats.containers import is_mounted
 from capray.addons.configs.file_formats.kubernetes import (
     merge_resources,
     read_resources,
@@ -87,6 +89,9 @@ def parse_files(loaders: Sequence[Loader], policy: str = "") -> dict[Loader, lis
         found.setdefault(document.loader, []).extend(helm.values_sections(document))
     if projects:
         _add_project(projects, texts, found)
+    for loader, text in texts.items():
+        if not (text.strip() or is_mounted(loader.path, chain(*found.values()))):
+            raise loader.refusal("it is empty")
     for loader, sections in found.items():
         if loader in definers or belongs_to_template(loader, sections, templates):
             sections.append(Section(kind="definitions"))
@@ -119,7 +124,7 @@ def _sections_or_documents(
 ) -> tuple[list[Section], list[Cursor]]:
     """Return the sections of a file that is not YAML, or else the file's YAML documents."""
     if not text.strip():
-        raise loader.refusal("it is empty")
+        return [], []
     if tool := next((name for name, sign in _PROVISIONING.items() if sign.search(text)), ""):
         raise loader.refusal(
             f"capray reads no {tool} and models no managed service",

@@ -23,7 +23,11 @@ from capray.addons.configs.table_of_faults.fault_trials import (
     worst_of_family,
     worst_row,
 )
-from capray.addons.configs.table_of_faults.open_premises import describe_premise, name_open_premises
+from capray.addons.configs.table_of_faults.open_premises import (
+    describe_premise,
+    find_premises,
+    name_open_premises,
+)
 from capray.addons.configs.table_of_faults.read_routing import describe_read_routing
 from capray.addons.configs.table_of_faults.requirements import (
     POWER_FAILURE,
@@ -79,6 +83,9 @@ def title(config: ClusterConfig) -> str:
 def headline(table: FaultTable) -> str:
     """Return a sentence on the most harmful fault and the voters' zones, and one on open premises."""
     worst, config, is_safe = table.worst, table.config, not describe_loss_doubts(table, table.rows)
+    stated = ["lost_writes", OUTAGE]  # A premise on another metric does not doubt this sentence.
+    if not (worst.outcome.lost_us or worst.outcome.outage_us):
+        stated.append(STALE)
     if any(worst.outcome):
         level = f" at consistency level {worst.level}" if worst.level else ""
         result = f"if {worst.fault.name}{level}, {_harm(worst, is_safe)}"
@@ -92,7 +99,7 @@ def headline(table: FaultTable) -> str:
     clauses = [_voter_zones(table).assumption, describe_accepted_keys(config)]
     if assumed := " and that ".join(filter(None, clauses)):
         result += f", assuming that {assumed}"
-    premises = name_open_premises(config.premises if config else ())
+    premises = name_open_premises(find_premises(config, "open", stated))
     return f"{_capitalize(result)}.{premises and f' This is unconfirmed while {premises}.'}"
 
 

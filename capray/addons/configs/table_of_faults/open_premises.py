@@ -11,6 +11,7 @@ _OF_REPLICAS = ("slowest_node_write_outage_us", "convergence_us", "restart_time_
 _SCOPES = {
     "reads": " This matters only to conditions on metrics that count reads.",
     "recovery": " This matters only to conditions that include the time after a fault.",
+    "replicas": " This does not matter to conditions on lost writes or on the write outage.",
 }
 _STATUSES = {"files": "settled by the files", "option": "settled by an option"}
 
@@ -24,6 +25,8 @@ def affects(premise: StatedPremise, column: str) -> bool:
         case "recovery":
             is_early = phase_of(column) in ("before", "during")
             return not is_early and metric not in map(definition_of, _OF_WRITES)
+        case "replicas":
+            return metric not in map(definition_of, _OF_WRITES)
         case "all":
             return True
 

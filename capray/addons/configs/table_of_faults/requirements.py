@@ -253,7 +253,9 @@ def list_open_premises(
 ) -> list[str]:
     """Return a line for each open premise of conditions on `columns`, between two explanations.
 
-    The last line has the options that accept those premises, the unsafe keys and the further `risks`.
+    The last line has the options that state the assumed values, so that a wrong value is visible
+    wherever the line is pasted. It accepts the premises without such options, the unsafe keys and
+    the further `risks`.
     """
     premises = find_premises(config, "open", columns)
     if not premises:
@@ -262,11 +264,22 @@ def list_open_premises(
         key for column in columns for key in (*config.unsafe, *_keys_for_column(config, column))
     ]
     others = [*keys, *(risk for risk in risks if risk not in config.accepted_risks)]
-    options = _accept_options([*(premise.name for premise in premises), *others])
+    values = {name: value for premise in premises for name, value in premise.options.items()}
+    stating = [
+        shlex.join(("--nodes", value) if name == NODES else ("--set", f"{name}={value}"))
+        for name, value in values.items()
+    ]
+    accepted = [premise.name for premise in premises if not premise.options]
+    options = " ".join([*stating, _accept_options([*accepted, *others])]).strip()
+    steps = [
+        *["correct each value"] * bool(stating),
+        *["accept each premise that is true"] * bool(accepted),
+        *["accept each risk that you can bear"] * bool(others),
+    ]
     return [
         "A premise is a fact that decides the result, and it is open if your files do not state it:",
         *(f"  - {describe_premise(premise)}" for premise in premises),
-        f"Then accept each remaining premise that is true{', and each risk that you can bear' * bool(others)}: {options}",
+        f"Then {join_names(steps)}: {options}",
     ]
 
 

@@ -15,6 +15,7 @@ from capray.addons.databases.cassandra.config_rack_files import (
     find_snitch,
     list_sites,
 )
+from capray.policies.common.render_config_files import format_value
 from capray.replica.sites import simplify_layout
 from capray.scenario.zones import ZONE_NAMES
 
@@ -109,8 +110,11 @@ def _apply_datacenters(draft: Draft, centres: Centres) -> int:
         draft.nodes = at_least
     fits = draft.set_nodes(given or (at_least if at_least > 3 else 0))
     count = min(count, draft.nodes)
+    layout = sizes if count > 1 and fits and not _is_even(sizes) else count
+    if draft.overrides.get("datacenters") == format_value(layout):  # The user repeats the files.
+        draft.overridden -= {"datacenters"}
     if count > 1 and "datacenters" not in draft.overridden:
-        draft.settings["datacenters"] = sizes if fits and not _is_even(sizes) else count
+        draft.settings["datacenters"] = layout
         if named != "none":
             draft.assume("Every data center holds replicas.", strategy="network_topology")
     if named.isdecimal() and int(named) != count:

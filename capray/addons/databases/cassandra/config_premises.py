@@ -16,6 +16,18 @@ def _describe_sites(draft: Draft) -> str:
     return f"the nodes are placed as with datacenters={'{datacenters}' if draft.is_set('datacenters') else 1} and racks={{racks}}"
 
 
+def _site_options(draft: Draft) -> dict[str, object] | None:
+    """Return the number of data centres, unless the files' sites are simulated as zones."""
+    return None if draft.zones else {"datacenters": draft.setting("datacenters") or 1}
+
+
+def _keyspace_options(draft: Draft) -> dict[str, object] | None:
+    """Return the default replication factor if it is the same in every data centre."""
+    if draft.is_set("replication_factor"):
+        return {}
+    return None if draft.is_set("datacenters") else {"replication_factor": min(3, draft.nodes)}
+
+
 def _describe_keyspaces(draft: Draft) -> str:
     if draft.is_set("replication_factor"):
         return "keyspaces have a replication factor of {replication_factor}"
@@ -37,6 +49,7 @@ PREMISES = (
         "give the numbers with --set datacenters=N --set racks=N",
         ("datacenters", "racks"),
         applies=has_several_nodes,
+        options=_site_options,
     ),
     Premise(
         "keyspaces",
@@ -45,6 +58,7 @@ PREMISES = (
         "pass its output with --config, or use --set replication_factor=N",
         ("replication_factor",),
         applies=has_several_nodes,
+        options=_keyspace_options,
     ),
     Premise(
         "consistency",
@@ -53,6 +67,7 @@ PREMISES = (
         "give the levels with --set write_consistency=LEVEL --set read_consistency=LEVEL",
         _LEVELS,
         applies=has_several_nodes,
+        options=lambda draft: {} if any(map(draft.is_set, _LEVELS)) else None,
     ),
     release_premise("Cassandra 5.0, from 5.0.7", "`nodetool version`"),
 )

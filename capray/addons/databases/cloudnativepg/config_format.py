@@ -14,7 +14,7 @@ from capray.addons.configs.entries import Section, defaults
 from capray.addons.configs.file_formats.yaml_cursor import Cursor
 from capray.addons.configs.file_formats.yaml_files import as_mapping
 from capray.addons.configs.format import Chart, ConfigFormat
-from capray.addons.configs.premise import RELEASE, Premise, nodes_premise
+from capray.addons.configs.premise import COORDINATION, RELEASE, Premise, nodes_premise
 from capray.addons.databases.postgres.config_format import (
     READS_PREMISE,
     SERVER_AFFECTS_OUTAGES,
@@ -205,6 +205,7 @@ def complete_cloudnativepg(draft: Draft) -> None:
     if draft.nodes > 1 and not (draft.is_set("control_plane") or draft.is_set("standbys")):
         draft.settings["standbys"] = list(range(1, draft.nodes))
         draft.add_external_node()
+        draft.settle(COORDINATION)
         draft.notes.append(
             "Each instance has a node of its own, and Kubernetes and the operator run on a further "
             "node."
@@ -250,6 +251,12 @@ FORMAT = ConfigFormat(
     complete=complete_cloudnativepg,
     premises=(
         nodes_premise("`kubectl cnpg status`"),
+        Premise(
+            COORDINATION,
+            "Kubernetes and the operator run on other hosts, and are never unavailable",
+            "`kubectl get pods -n cnpg-system -o wide`",
+            applies=lambda draft: bool(draft.external_nodes),
+        ),
         READS_PREMISE,
         Premise(
             RELEASE,

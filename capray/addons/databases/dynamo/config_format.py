@@ -3,14 +3,12 @@
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.format import ConfigFormat
 from capray.addons.configs.premise import Premise, nodes_premise
-from capray.common.theme import join_names
 
 
-def _describe_quorums(draft: Draft) -> str:
-    """Return a clause with n, r and w, whose defaults are those of `DynamoSettings`."""
-    values = {"n": 3, "r": 2, "w": 2}
-    pairs = [f"{name}={draft.setting(name) or min(it, draft.nodes)}" for name, it in values.items()]
-    return f"all requests use {join_names(pairs)}"
+def _quorums(draft: Draft) -> dict[str, object]:
+    """Return n, r and w, whose defaults are those of `DynamoSettings`."""
+    defaults = {"n": 3, "r": 2, "w": 2}
+    return {name: draft.setting(name) or min(it, draft.nodes) for name, it in defaults.items()}
 
 
 FORMAT = ConfigFormat(
@@ -29,10 +27,11 @@ FORMAT = ConfigFormat(
         nodes_premise("`riak admin member-status`"),
         Premise(
             "consistency",
-            _describe_quorums,
+            "all requests use n={n}, r={r} and w={w}",
             "`riak admin bucket-type status` and the options of your requests",
             "give the values with --set n=N --set r=N --set w=N",
             ("n", "r", "w"),
+            options=_quorums,
         ),
     ),
 )

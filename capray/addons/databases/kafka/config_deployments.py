@@ -22,6 +22,7 @@ from capray.addons.configs.file_formats.yaml_cursor import Cursor
 
 FACTOR = "default.replication.factor"
 RACK_IS_ZONE = "rack.is.zone"  # This entry says that the deployment sets broker.rack to the zone.
+METADATA_VERSION = "metadata.version"  # This entry has the version that an operator pins.
 ZOOKEEPER_REPLICAS = "zookeeper.pods"  # This entry has the size of a managed ensemble.
 TOPIC_KEYS = {  # The keys that a topic can override, with their settings.
     FACTOR: "default_replication_factor",
@@ -93,7 +94,7 @@ def _storage(section: Section, spec: Cursor) -> Section:
 def read_strimzi_kafka(resource: Cursor) -> list[Section]:
     """Read a `Kafka` resource. Its own number of replicas counts only without node pools."""
     kafka = resource["spec.kafka"]
-    entries = kafka["config"].mapping()
+    entries = [*kafka["config"].mapping(), *kafka["metadataVersion"].entry(METADATA_VERSION)]
     mode = resource["metadata.annotations"].child("strimzi.io/kraft").text
     if (keepers := resource["spec.zookeeper.replicas"].count(0)) and mode != "enabled":
         entries.append(Entry(ZOOKEEPER_REPLICAS, str(keepers)))

@@ -3,7 +3,7 @@
 - The topic with the smallest replication factor and the producer with the weakest `acks` are
   simulated. A topic's settings override the brokers' defaults.
 - With KRaft, the controllers' files determine `broker.session.timeout.ms`,
-  `unclean.leader.election.enable` and, from version 4.1, `min.insync.replicas`.
+  `unclean.leader.election.enable` and, with eligible leader replicas, `min.insync.replicas`.
 - Controllers and ZooKeeper servers get their rack from `broker.rack` or from a container name such
   as `zk1-east`. Otherwise they are spread evenly over the racks. To place a tie-breaker at a
   further site, list each node's rack with `--set broker_rack`.
@@ -46,12 +46,13 @@ from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.kafka import config_deployments as deployments
 from capray.addons.databases.kafka.config_deployments import FACTOR, TOPIC_KEYS
 from capray.addons.databases.kafka.config_harms import HARMS
-from capray.addons.databases.kafka.config_premises import PREMISES, TOPICS
+from capray.addons.databases.kafka.config_premises import ELIGIBLE_LEADERS, PREMISES, TOPICS
 from capray.addons.databases.kafka.config_zookeeper import (
     CONNECT,
     count_zookeeper_servers,
     zookeeper_racks,
 )
+from capray.common.theme import format_count
 from capray.errors import InputError
 from capray.policies.kafka.config_keys import FILES
 
@@ -75,7 +76,8 @@ def _controller_settings(draft: Draft) -> tuple[str, ...]:
     With eligible leader replicas, the active controller's min.insync.replicas becomes the
     cluster's, which overrides the brokers' files (the manual's page on that feature).
     """
-    if _is_before_4_1(draft):
+    given = parse_boolean(draft.overrides.get("eligible_leader_replicas", ""))
+    if given is False or (given is None and _predates_eligible_leaders(draft)):
         return _CONTROLLER_SETTINGS
     return (*_CONTROLLER_SETTINGS, "min_insync_replicas")
 
@@ -85,8 +87,14 @@ def _is_confluent(draft: Draft) -> bool:
     return draft.has_image("cp-") or draft.has_image("confluent-local")
 
 
-def _is_before_4_1(draft: Draft) -> bool:
-    """Return whether the image is older than Kafka 4.1, which Confluent numbers 8.1."""
+def _predates_eligible_leaders(draft: Draft) -> bool:
+    """Return whether the release or the metadata version comes before eligible leader replicas.
+
+    New clusters have the feature from Kafka 4.1, which Confluent numbers 8.1. It needs the metadata
+    version 4.0-IV1 (EligibleLeaderReplicasVersion.java), and an upgrade does not enable it.
+    """
+    if re.match(r"3\.|4\.0-IV0", draft.value(deployments.METADATA_VERSION)):
+        return True
     version = image_version(draft)
     return len(version) > 1 and version < ((8, 1) if _is_confluent(draft) else (4, 1))
 
@@ -203,26 +211,18 @@ def complete_kafka(draft: Draft) -> None:
     check_member_list(draft, len(controllers), voters, _VOTERS, COORDINATION)
     if has_stated_size(draft):
         draft.settle(COORDINATION)
-    needs_controllers = not controllers and not draft.is_set("controllers")
-    hosts = len(brokers) or draft.nodes or ASSUMED_NODES
-    keepers = count_zookeeper_servers(draft, hosts) if needs_controllers else 0
-    # A user who gives the number of brokers as the number of nodes leaves no room for ZooKeeper.
-    if keepers and brokers and draft.nodes in (0, len(brokers) + keepers):
-        controllers = list(range(len(brokers), len(brokers) + keepers))
-        draft.coordinators = keepers
-        draft.composition = (
-            f"{len(brokers)} broker{'s' * (len(brokers) > 1)} and "
-            f"{keepers} ZooKeeper server{'s' * (keepers > 1)}"
-        )
-    fits = draft.set_nodes(len({*brokers, *controllers}))
-    if fits and controllers and brokers and controllers != brokers:
-        draft.settings |= {"brokers": brokers, "controllers": controllers}
-    elif needs_controllers:
-        _place_controllers(draft)
-    if not (fits and controllers) or voters > len(controllers):
+    fits = draft.set_nodes(len(brokers))
+    keepers = 0 if controllers else count_zookeeper_servers(draft, draft.nodes)
+    combined = [node for node in controllers if node in brokers]
+    if not (controllers or keepers) or (combined and not fits) or voters > len(controllers):
         draft.guess(COORDINATION)
+    if not fits:  # The quorum keeps its size, whatever the number of brokers.
+        combined = list(range(min(len(combined), draft.nodes)))
+    dedicated = keepers or len(controllers) - len(combined)
+    noun = "ZooKeeper server" if keepers else "controller"
+    _place_controllers(draft, [*combined, *range(draft.nodes, draft.nodes + dedicated)], noun)
     _read_racks(draft, len(brokers) if fits else 0)
-    _apply_version(draft)
+    _apply_version(draft, has_zookeeper=bool(keepers or draft.value(CONNECT)))
     if not draft.is_set("default_replication_factor"):
         draft.settings["default_replication_factor"] = 1  # This is Kafka's own default.
     elif not any(section.role == "topic" for section in draft.sections):
@@ -264,8 +264,8 @@ def _roles(draft: Draft) -> list[str]:
     own_role = draft.value("process.roles").lower()
     described = draft.value("described.brokers")
     if not roles and voters and own_role in ("broker", "controller"):
-        roles = ["broker"] * 3 + ["controller"] * voters
-        draft.guess(NODES, "3 of them are brokers")
+        roles = ["broker"] * (draft.nodes or ASSUMED_NODES) + ["controller"] * voters
+        draft.guess(NODES)
     elif len(roles) < voters and all("controller" in role for role in roles):
         roles = ["broker,controller"] * voters
     elif roles and voters and not any("controller" in role for role in roles):
@@ -339,18 +339,24 @@ def _controller_racks(draft: Draft, of_brokers: list[str], given: list[str]) -> 
     return [distinct[node % len(distinct)] for node in nodes]
 
 
-def _place_controllers(draft: Draft) -> None:
-    """Give the controllers a place if the files do not, as with ZooKeeper."""
-    if draft.nodes == 2:  # A quorum on the two brokers would not survive the failure of either.
-        draft.settings["brokers"] = [0, 1]
-        draft.settings["controllers"] = [draft.add_external_node()]
+def _place_controllers(draft: Draft, nodes: Sequence[int], noun: str) -> None:
+    """Run the controllers, which `noun` names, on `nodes` or on the nodes that the user gives."""
+    brokers = list(range(draft.nodes))
+    controllers = draft.add_coordinators("controllers", nodes)
+    if not controllers and len(brokers) == 2:  # A quorum of two would survive no failure.
+        controllers = [draft.add_external_node()]
+    if controllers and controllers != brokers:
+        draft.settings |= {"brokers": brokers, "controllers": controllers}
+    if draft.coordinators:
+        counts = format_count(len(brokers), "broker"), format_count(len(controllers), noun)
+        draft.composition = " and ".join(counts)
 
 
-def _apply_version(draft: Draft) -> None:
+def _apply_version(draft: Draft, has_zookeeper: bool) -> None:
     """Apply the defaults of older versions, and of clusters with ZooKeeper."""
     version = draft.version
-    has_zookeeper = bool(draft.value(CONNECT) or draft.coordinators)
-    if has_zookeeper or _is_before_4_1(draft):
+    if has_zookeeper or _predates_eligible_leaders(draft):
+        draft.settle(ELIGIBLE_LEADERS)
         note = "This version of Kafka has no eligible leader replicas by default."
         draft.assume(note, eligible_leader_replicas=False)
     if has_zookeeper:

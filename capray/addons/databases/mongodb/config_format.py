@@ -42,6 +42,10 @@ from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.mongodb import config_deployments as deployments
 from capray.addons.databases.mongodb.config_harms import HARMS
 from capray.addons.databases.mongodb.config_syntax import ADDS_MEMBERS, find_in_scripts
+from capray.errors import InputError
+from capray.policies import load
+from capray.policies.mongodb.settings import MongoSettings
+from capray.scenario.parse_settings import settings_of
 
 # Version 4.2 removed the engine MMAPv1, and 5.0 renamed slaveDelay to secondaryDelaySecs.
 _BEFORE_5 = ("slaveDelay", "mmapv1", "smallfiles", "noprealloc", "nssize")
@@ -173,6 +177,8 @@ def _apply_version(draft: Draft) -> None:
     words.add(draft.value("engine", "storageEngine").lower())
     if draft.is_older_than(3, 2) and draft.nodes > 1:
         draft.guess(RELEASE, "the members hold elections as they have since version 3.2")
+    if draft.version[:1] > (8,):
+        draft.guess(RELEASE, "they behave like MongoDB 8, which is the newest model")
     if draft.version:
         modelled = min(max(draft.version[0], 4), 8)
         draft.assume(f"The image's tag selects the model of MongoDB {modelled}.", version=modelled)
@@ -208,6 +214,19 @@ def mongodb_ignores(entry: Entry, section: Section, setting: str) -> str:
     return ""
 
 
+def _write_concern(draft: Draft) -> dict[str, object] | None:
+    """Return the simulated write concern, whose default depends on the version and the arbiters."""
+    if draft.is_set("w"):
+        return {}
+    given = {name: draft.setting(name) for name in ("version", "arbiters") if draft.is_set(name)}
+    try:
+        settings = settings_of(load("mongodb"), given)
+    except InputError:  # The scenario's validation reports a malformed --set.
+        return None
+    assert isinstance(settings, MongoSettings)
+    return {"w": settings.default_w(draft.nodes)}
+
+
 PREMISES = (
     nodes_premise("`rs.conf()`"),
     Premise(
@@ -224,12 +243,13 @@ PREMISES = (
         "your connection strings and `getDefaultRWConcern`",
         "give the weakest value with --set w=1 or majority",
         ("w",),
+        options=_write_concern,
     ),
     reads_premise("read_preference", "primary or another mode", "your connection strings"),
     release_premise(
         "MongoDB {version}",
         "`db.version()`",
-        "give the major version with --set version=N",
+        "give a major version from 4 to 8 with --set version=N, or else accept the premise",
         ("version",),
     ),
 )

@@ -52,6 +52,7 @@ from capray.addons.configs.topology import (
     drop_container,
     drop_entries,
     is_referred_to,
+    parse_version,
     separate_unlinked_servers,
     unconfigured_servers,
 )
@@ -59,7 +60,7 @@ from capray.addons.configs.values import parse_boolean
 from capray.addons.databases.mysql import config_deployments as deployments
 from capray.addons.databases.mysql import config_orchestrator as orchestrator
 from capray.addons.databases.mysql.config_harms import HARMS
-from capray.addons.databases.mysql.config_premises import PREMISES, has_replicas
+from capray.addons.databases.mysql.config_premises import PREMISES, has_failover, has_replicas
 from capray.addons.databases.mysql.config_replication import (
     REPLICA_SWITCH,
     check_binary_logs,
@@ -275,12 +276,12 @@ def _decide_failover(draft: Draft) -> None:
     tools = find_tools(draft, _FAILOVER_TOOLS)
     if orchestrator.is_recovery_off(draft):
         tools.remove(orchestrator.NAME)
-    if draft.is_set("promote_after"):
+    if has_failover(draft):
         report_later_failovers(draft)
         if orchestrator.NAME in tools or draft.has_kind("orchestrator"):
             orchestrator.report_recovery_block(draft)
         return
-    report_failover_tools(draft, tools, "replica")
+    report_failover_tools(draft, [] if draft.is_set("promote_after") else tools, "replica")
 
 
 def _is_replica(entries: Sequence[Entry]) -> bool:
@@ -294,9 +295,10 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
     Members wait before an expulsion and rejoin by themselves only since 8.0.21 (manual 8.0, "Expel
     Timeout").
     """
-    reported = re.match(r"(\d)\.(\d)\.(\d{1,3})", draft.value("version"))
-    version = tuple(map(int, reported.groups())) if reported else draft.version
-    if reported:
+    reported = parse_version(f"mysql:{draft.value('version')}")
+    version = draft.version
+    if len(reported) == 3:
+        version = reported
         draft.settle(RELEASE)
     if len(version) < 2:  # The tag 8 stands for 8.4.
         version = (5, 7) if version == (5,) else ()
@@ -311,6 +313,7 @@ def _apply_version(draft: Draft, is_group: bool) -> None:
         draft.assume(note, rpl_semi_sync_source_wait_point="AFTER_COMMIT")
     if draft.is_older_than(5, 7, 7):  # See "Replication Defaults in MySQL-5.7.7" in the MySQL blog.
         draft.assume(note, sync_binlog=0)
+        draft.guess(RELEASE, "the other defaults, such as slave_net_timeout, are those since 5.7.7")
     if is_group:
         action = "READ_ONLY"
         draft.assume(

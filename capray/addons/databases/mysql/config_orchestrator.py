@@ -9,6 +9,7 @@ import re
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.entries import Entry, Section
 from capray.addons.configs.premise import FAILOVER
+from capray.addons.databases.mysql.config_premises import has_failover
 from capray.errors import InputError
 from capray.replica import SECOND
 
@@ -97,14 +98,15 @@ def apply_orchestrator(draft: Draft) -> None:
     for key, usual in _NOT_MODELLED.items():
         if draft.value(key) not in ("", usual):
             draft.report(key, reason=f"Orchestrator's {key} is not modelled")
+    if has_failover(draft) or not draft.is_set("promote_after"):
+        note = "Orchestrator promotes a replica only if the replicas have lost the source too."
+        draft.assume(note, failover_asks_replicas=True)
     if draft.is_set("promote_after"):
         draft.nearest = "Orchestrator is simulated as the tool that promote_after describes"
         return
     if _has_file(draft) and {"*", ".*"}.isdisjoint(_filters(draft)):
         draft.guess(FAILOVER, f"Orchestrator's {_FILTERS} match this cluster")
     _apply_delay(draft)
-    note = "Orchestrator promotes a replica only if the replicas have lost the source too."
-    draft.assume(note, failover_asks_replicas=True)
     reason = "the time at which Orchestrator fails over is an estimate"
     # Percona's operator sets ReplicationLagQuery in its build/orchestrator.conf.json.
     if draft.has_kind("orchestrator") or any(draft.value(key).strip('"') for key in _LAG_QUERIES):

@@ -21,6 +21,7 @@ from capray.addons.configs.premise import (
     EFFECTIVE_SETTINGS,
     RELEASE,
     Premise,
+    coordinator_options,
     has_several_nodes,
     nodes_premise,
 )
@@ -185,7 +186,7 @@ def complete_patroni(draft: Draft) -> None:
         if is_synchronous:
             draft.nearest += " and waits for one chosen standby instead of any"
             draft.pessimistic.append("CloudNativePG")
-        if draft.nodes - len(draft.external_nodes) > 1:
+        if draft.server_count > 1:
             reason = "CloudNativePG can lose more writes and fail over later than Patroni"
             draft.report("CloudNativePG", reason=reason)
 
@@ -200,15 +201,16 @@ PREMISES = (
         COORDINATION,
         describe_store,
         "`etcdctl member list` or your store's equivalent",
-        "list the members' nodes as in --set etcd=0,1,2",
+        "list the members' nodes as in --set etcd=0,1,2, where a number after the servers' adds a node",
         ("etcd",),
         applies=has_several_nodes,
+        options=coordinator_options("etcd"),
     ),
     READS_PREMISE,
     Premise(
         RELEASE,
         "the servers behave like Patroni {version}",
-        "`patronictl version`",
+        "`patronictl version CLUSTER`",
         "choose the nearer model with --set version=3.0.2 or 4.1.5",
         ("version",),
     ),

@@ -4,7 +4,7 @@ The model has only etcd, whose rules stand in for those of any other store.
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from capray.addons.configs.cluster import Draft
 from capray.addons.configs.contradictions import require_one_cluster
@@ -12,6 +12,7 @@ from capray.addons.configs.entries import Container, Entry, Section, last_value,
 from capray.addons.configs.premise import COORDINATION
 from capray.addons.configs.topology import outside_server_pods
 from capray.addons.databases.zookeeper.config_format import count_voters
+from capray.common.theme import format_count
 from capray.errors import duration_us
 from capray.policies.common.render_config_files import format_value
 from capray.replica import SECOND
@@ -38,14 +39,17 @@ _EXPECTED = re.compile(r"""bootstrap[-_]expect["=: ]+(\d{1,2})\b""", re.IGNORECA
 def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
     """Set the nodes. The store's own containers get the nodes after the PostgreSQL `servers`.
 
-    A store that does not fail with the database's nodes is simulated by one external member. That
-    applies to the Kubernetes API, and to two servers, because an etcd of two survives no failure.
+    A store that does not fail with the database's nodes is simulated by one external member, which
+    never fails. That applies to the Kubernetes API, and to two servers whose files have no store,
+    because an etcd of two survives no failure.
     """
     words = _section_names(draft)
     if is_operated or "kubernetes" in words or draft.value("DCS_ENABLE_KUBERNETES_API"):
         draft.set_nodes(servers)
         draft.settle(COORDINATION)
-        if not draft.is_set("etcd") and draft.nodes > 1:
+        if draft.is_set("etcd"):
+            _add_members(draft, ETCD, ())
+        elif draft.nodes > 1:
             _add_external_member(draft)
             draft.notes.append("The Kubernetes API is simulated by an etcd on one further node.")
         return
@@ -60,21 +64,20 @@ def place_store(draft: Draft, servers: int, is_operated: bool) -> None:
         _note_session_limit(draft)
     if store == RAFT:
         _place_raft(draft, servers)
-    elif draft.set_nodes(servers + members if servers else 0) and members:
-        _use_nodes(draft, servers, range(servers, draft.nodes))
-        draft.coordinators = members
+        return
+    draft.set_nodes(servers)
+    if members or draft.is_set("etcd"):
+        _add_members(draft, store, range(draft.nodes, draft.nodes + members))
         if len(_find_addresses(draft.entries, _STORE_KEYS)) == members:
             draft.settle(COORDINATION)
-        noun = "member" if store == ETCD else "server"
-        draft.composition = f"{servers} servers and {members} {store} {noun}{'s' * (members > 1)}"
-    elif not draft.is_set("etcd") and draft.nodes > 1:
+    elif draft.nodes > 1:
         _assume_place(draft, store)
 
 
 def describe_store(draft: Draft) -> str:
     """Return a clause on the nodes that the consensus store's members have in the simulation."""
     if draft.external_nodes:
-        return "the consensus store runs on other hosts, and fails with none of the servers"
+        return "the consensus store has several members on other hosts, and is never unavailable"
     if members := draft.setting("etcd"):
         return f"the consensus store has a member on each of the nodes {format_value(members)}"
     return "every node runs a member of the consensus store"
@@ -183,9 +186,9 @@ def _place_raft(draft: Draft, servers: int) -> None:
     lists = (_find_addresses([*one.entries, *shared], _RAFT_KEYS) for one in own if not one.unread)
     require_one_cluster(lists, "their Raft clusters")
     members = len(_find_addresses(draft.entries, _RAFT_KEYS))
-    if draft.set_nodes(max(servers, members) if servers else members) and 0 < servers < members:
-        _use_nodes(draft, servers, range(members))
-        draft.composition = f"{servers} servers and {members} Raft members"
+    draft.set_nodes(servers or members)
+    if members not in (0, draft.nodes) or draft.is_set("etcd"):
+        _add_members(draft, RAFT, range(members))
     if members == draft.nodes:
         draft.settle(COORDINATION)
 
@@ -197,6 +200,20 @@ def _assume_place(draft: Draft, store: str) -> None:
     has_only_clients = agents and all(_is_consul_server(agent) is False for agent in agents)
     if has_only_clients or draft.nodes == 2:
         _add_external_member(draft)
+
+
+def _add_members(draft: Draft, store: str, nodes: Iterable[int]) -> None:
+    """Run the store's members on `nodes`, or on the nodes that the user gives."""
+    servers = draft.nodes
+    members = draft.add_coordinators("etcd", nodes)
+    if draft.coordinators:
+        _use_nodes(draft, servers, members)
+        noun = f"{store} {'member' if store in (ETCD, RAFT) else 'server'}"
+        draft.composition = (
+            f"{format_count(servers, 'server')} and {format_count(len(members), noun)}"
+        )
+    else:
+        draft.settings["etcd"] = members
 
 
 def _add_external_member(draft: Draft) -> None:

@@ -261,6 +261,8 @@ def complete_postgres(draft: Draft) -> None:
         draft.notes.append("An old primary is assumed to be rewound when it meets the new primary.")
     elif "promotion" not in draft.overridden:
         report_failover_tools(draft, _find_failover_tools(draft), "standby")
+    elif draft.setting("promotion") == "manual" and not draft.is_set("promote_at"):
+        draft.ignore_replicas()
 
 
 def _apply_synchronous_replicas(draft: Draft) -> None:
@@ -276,7 +278,8 @@ def _apply_synchronous_replicas(draft: Draft) -> None:
         return
     note = f"Bitnami's image makes commits wait for {entry.value} of the standbys."
     draft.assume(note, synchronous_standby_names=f"{method} {entry.value} (*)")
-    if not any(map(draft.is_set, ("promotion", "promote_at"))) or draft.is_set("after_promotion"):
+    promotes = draft.setting("promotion") == "automatic" or draft.is_set("promote_at")
+    if not promotes or draft.is_set("after_promotion"):
         return
     if all(server.has_own_image for server in draft.servers):
         draft.notes.append("Your image is assumed to make a promoted standby wait too.")
@@ -414,7 +417,7 @@ PREMISES = (
     Premise(
         FAILOVER,
         _describe_failover,
-        "`repmgr service status` or your own failover tool",
+        "the key `failover` in `repmgr.conf` or your own failover tool",
         "pass the file of repmgr or Patroni, or use --set promotion=manual or automatic",
         ("promotion",),
         applies=has_several_nodes,

@@ -62,6 +62,7 @@ from capray.addons.databases.redis.config_syntax import (
     parse_directives,
     parse_pairs,
 )
+from capray.common.theme import format_count
 from capray.policies.redis.config_keys import FILES
 
 _FEWER_SENTINELS = "fewer Sentinels than Redis servers"
@@ -150,8 +151,12 @@ def _lacks_snapshots(draft: Draft, server: Section) -> bool:
 def complete_redis(draft: Draft) -> None:
     """Put one Sentinel on each node, and give surplus Sentinels nodes of their own."""
     servers, sentinels = _count(draft)
-    if draft.set_nodes(max(servers, sentinels) if servers else 0) and sentinels > servers:
-        draft.settings["sentinel_only"] = list(range(servers, sentinels))
+    draft.set_nodes(servers)
+    servers = draft.nodes
+    lone_sentinels = draft.add_coordinators("sentinel_only", range(servers, sentinels))
+    if draft.coordinators:
+        draft.settings["sentinel_only"] = lone_sentinels
+        draft.composition = f"{format_count(servers, 'server')} and {draft.nodes} Sentinels"
     if draft.value("appendfsync").lower() == "no" and parse_boolean(draft.value("appendonly")):
         draft.report("appendfsync no (simulated as appendonly no)", is_unsafe=False)
     saves = [entry for entry in draft.entries if entry.key == "save"]
@@ -171,7 +176,7 @@ def complete_redis(draft: Draft) -> None:
     if draft.has_image("valkey"):  # See src/config.c of Valkey 8.
         draft.assume("Valkey's backlog has 10 MB by default.", repl_backlog_size=10 * 2**20)
     if draft.nodes > 1:
-        check_sources(draft, _find_sources(draft), (servers or draft.nodes) - 1)
+        check_sources(draft, _find_sources(draft), servers - 1)
         _check_passwords(draft)
         _decide_failover(draft, servers, sentinels)
         if sentinels and draft.is_older_than(6, 2, 2):  # See the pull request redis/redis#8785.
@@ -248,7 +253,8 @@ def _count(draft: Draft) -> tuple[int, int]:
     known_sentinels = known("num-other-sentinels", "known-sentinel")
     known_servers = known("num-slaves", "known-replica", "known-slave")
     sentinels, servers = sentinels or known_sentinels, servers or known_servers
-    if servers == known_servers > 0:  # A Sentinel knows only the primary's direct replicas.
+    # A Sentinel knows only the primary's direct replicas.
+    if servers == known_servers > 0 and draft.nodes in (0, servers):
         draft.settle(NODES)
         draft.settle(TOPOLOGY)
     if sentinels and (sentinels == known_sentinels or has_stated_size(draft)):
@@ -330,7 +336,9 @@ _OPSTREE = "redis.redis.opstreelabs.in"
 
 def _describe_failover(draft: Draft) -> str:
     is_off = draft.setting("down_after") == NO_FAILOVER
-    return "nothing promotes a replica" if is_off else "every node runs a Sentinel"
+    if is_off:
+        return "nothing promotes a replica"
+    return f"there are exactly {draft.nodes} Sentinels, one on each node"
 
 
 PREMISES = (
@@ -433,7 +441,7 @@ FORMAT = ConfigFormat(
         ),
     ),
     container_homes=(("^(?!.*bitnami)", "redis.conf", ""),),
-    dump="`CONFIG GET *` and `SENTINEL MASTER`",
+    dump="`CONFIG GET *` (with the passwords replaced) and `SENTINEL MASTER`",
     unread_file_risk="command",
     server_files=("redis.conf", "sentinel.conf"),
     is_replica=_is_replica,

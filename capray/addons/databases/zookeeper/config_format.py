@@ -298,18 +298,20 @@ def _read_chart(values: Cursor) -> list[Section]:
     return [section]
 
 
+_MEMBER_LIST = "`zkCli.sh config` (before 3.5, the server.N lines of `zoo.cfg`)"
 PREMISES = (
-    nodes_premise("`zkCli.sh config`"),
+    nodes_premise(_MEMBER_LIST),
     Premise(
         TOPOLOGY,
         lambda draft: f"{draft.setting('voters') or 'all'} of the nodes vote",
-        "`zkCli.sh config` for observers",
+        f"{_MEMBER_LIST} for observers",
         "give the number with --set voters=N",
         ("voters",),
         applies=has_several_nodes,
+        options=lambda draft: {"voters": draft.setting("voters") or draft.nodes},
     ),
     reads_premise("read_mode", "local or sync", "whether your clients call sync() before a read"),
-    release_premise("ZooKeeper 3.8", "`zkServer.sh version`"),
+    release_premise("ZooKeeper 3.8", "the reply to `srvr` on the client port"),
 )
 FORMAT = ConfigFormat(
     names=r"zookeeper|^zoo[\w.-]*\.cfg",

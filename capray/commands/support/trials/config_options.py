@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from capray.addons.configs.advice import advice_of
 from capray.addons.configs.cluster import ClusterConfig
 from capray.addons.configs.cluster_from_files import read_cluster, require_readable
-from capray.addons.configs.premise import READS
+from capray.addons.configs.premise import COORDINATION, READS, TOPOLOGY
 from capray.addons.configs.source import replace_fields, source_of
 from capray.addons.configs.table_of_faults.open_premises import describe_assumed_premises
 from capray.addons.configs.table_of_faults.requirements import (
@@ -45,9 +45,12 @@ def read_config_under(
     total = nodes_in_zones(raw.get("zones"))
     if total and (source := source_of(config)) and source.has_default_size:
         # The files give no number of nodes, so the sizes of the zones replace the assumed number.
-        config = read_cluster(files, raw.get("policy"), total, set_options, settings)
+        servers = max(total - config.coordinators, 1)
+        config = read_cluster(files, raw.get("policy"), servers, set_options, settings)
     require_readable(config)
     config = _with_reads_of_clients(config, raw.get("clients"))
+    if raw.get("zones") or raw.get("link", "lan") != "lan":
+        config = _without_placing_options(config)
     return _with_caveats_of_zones(config) if raw.get("zones") else config
 
 
@@ -64,6 +67,15 @@ def _with_reads_of_clients(config: ClusterConfig, groups: object) -> ClusterConf
     value = "clients read as the settings of their client groups say"
     premises = [
         replace(it, status="option", value=value) if it.name == READS else it
+        for it in config.premises
+    ]
+    return replace_fields(config, premises=premises)
+
+
+def _without_placing_options(config: ClusterConfig) -> ClusterConfig:
+    """Withdraw the values that place nodes or route reads, because sites change those defaults."""
+    premises = [
+        replace(it, options={}) if it.name in (COORDINATION, READS, TOPOLOGY) else it
         for it in config.premises
     ]
     return replace_fields(config, premises=premises)
@@ -144,9 +156,9 @@ def sweep_from_config(
         settings = config.settings | ({"zones_as_racks": False} if config.lacks_racks else {})
         config = replace_fields(_with_caveats_of_zones(config), settings=settings)
     config = replace_fields(config, zones=[])  # A sweep has only the zones that it names.
-    if only_size and config.external_nodes:  # The grids count only the cluster's own nodes.
+    if sizes == {config.server_count}:  # The grids count only the database's servers.
         grids = [grid | {"nodes": [config.nodes]} for grid in grids]
-    elif sizes - {config.nodes}:
+    elif sizes:
         require_any_size(config, "grids.nodes", sorted(sizes))
     note_config(config)
     if zones:

@@ -136,7 +136,7 @@ READ: dict[str, tuple[dict[str, str], tuple[int, dict[str, Any], list[str]]]] = 
     ),
     "five ZooKeeper servers do not fit on three brokers": (
         {"server.properties": "broker.id=1\nzookeeper.connect=a,b,c,d,e"},
-        (3, {}, []),
+        (8, {"controllers": [3, 4, 5, 6, 7]}, []),
     ),
     "Strimzi's ZooKeeper": (
         {"k.yaml": strimzi("Kafka", "{kafka: {replicas: 2}, zookeeper: {replicas: 3}}")},
