@@ -67,9 +67,11 @@ def find_differences(policy: str, settings: dict[str, Any], fault: str) -> dict[
         for starts_us in ([FIXED_START_US] * SEEDS, random_starts_us)
     ]
     differences, compared = {}, []
+    # Redis has saved no snapshot yet, so it loses the whole trial. capray reports that as a bound.
+    loses_all = any(row.get("loss_reaches_start") for rows in samples for row in rows)
     for metric, resolution in RESOLUTIONS.items():
         values = [[row[metric] for row in rows if row.get(metric) is not None] for rows in samples]
-        if min(map(len, values)) < SEEDS / 2:
+        if min(map(len, values)) < SEEDS / 2 or (loses_all and metric == "lost_write_time_us"):
             continue
         compared.append(metric)
         fixed, random = map(fmean, values)
