@@ -16,8 +16,8 @@ from capray.ray_actors.cluster.ray_cluster import workers_are_forked
 # A network actor uses a little less than one CPU, and its node actors together a little more.
 CPUS_PER_FLEET = 2
 ACTOR_BYTES = 80_000_000  # A node actor's process was measured at 60 to 80 MB of private memory.
-# A forked actor shares its imports. A fleet for 21 nodes was measured at 30 MB for each actor with 3
-# trials in flight, and at 38 MB with 54 trials (proportional set size).
+# A forked actor shares its imports. Its proportional set size was measured at 20 MB with one trial of
+# 48 nodes, and at 29 MB midway through 54 trials of up to 21 nodes.
 FORKED_ACTOR_BYTES = 32_000_000
 
 
