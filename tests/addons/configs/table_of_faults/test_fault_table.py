@@ -189,7 +189,7 @@ def test_headline_states_the_result_and_names_the_open_premises(tmp_path):
     table = table_of(harm(lost_s=3), nearest="X is Y", premises=premises, notes=["Z."])
     assert describe.headline(table) == (
         "If the leader crashes, 3 s of acknowledged writes are lost. This is unconfirmed while the "
-        "premises `topology`, `reads` and `release` are open."
+        "premises `topology` and `release` are open."
     )
     assert describe.notes_on_files(table.config) == ["X is Y.", "Z."]
 
