@@ -182,14 +182,17 @@ def _status(premise: Premise, draft: Draft, given: Collection[str]) -> PremiseSt
     return "files" if has_keys or premise.name in draft.settled else "open"
 
 
-def _is_duration(name: str, value: object) -> bool:
-    return name.endswith("_us") and isinstance(value, int)
+def _spell_default(name: str, default: object) -> object:
+    """Return a setting's default, with a unit if the setting is a duration."""
+    if name.endswith("_us") and isinstance(default, int):
+        return show_us(default) if default else "0s"
+    return default
 
 
 def _simulated_values(policy: str, draft: Draft) -> dict[str, str]:
     """Return the value of each of the policy's settings and of `nodes`, as the options take it."""
     defaults = {
-        name: show_us(field.default) if _is_duration(name, field.default) else field.default
+        name: _spell_default(name, field.default)
         for name, field in fields_of(load(policy).Settings).items()
     }
     values = {**defaults, **draft.settings, **draft.overrides}

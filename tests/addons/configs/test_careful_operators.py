@@ -271,6 +271,25 @@ def test_the_brokers_decide_the_minimum_isr_without_eligible_leader_replicas(
 
 
 # ---- the files that capray asks for --------------------------------------------------------------
+@pytest.mark.parametrize(
+    ("name", "premises"),
+    [
+        ("sentinel-master.txt", ["nodes", "topology", "failover-tool"]),
+        ("sentinel-master-terminal.txt", ["nodes", "topology", "failover-tool"]),
+        ("show-variables.txt", ["release"]),
+        ("rs-conf.txt", ["nodes"]),
+        ("kafka-topics.txt", ["topics"]),
+        ("describe-keyspace.cql", ["keyspaces"]),
+    ],
+)
+def test_the_output_of_a_real_server_settles_its_premises(name, premises):
+    config = capray.read_config(OUTPUTS / name)
+    assert [status_of(config, premise) for premise in premises] == ["files"] * len(premises)
+    assert config.unsafe == []
+    # The MySQL server had no network, which is rightly a doubt about its outages.
+    assert set(config.unsafe_for_outages) <= {"skip_networking"}
+
+
 def mounting(image: str, name: str) -> dict[str, str]:
     return compose(f"image: {image}, volumes: ['./{name}:/etc/{name}']")
 
