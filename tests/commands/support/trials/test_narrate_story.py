@@ -463,7 +463,8 @@ def test_story_exits_with_code_0_if_all_expectations_hold(
     )
     # Last-write-wins discarded a write, but the history is still linearizable.
     assert out.endswith("Consistency violation: 1 acknowledged write was lost.\n")
-    assert "London" in picture.read_text() and "No: 1 write was lost" in picture.read_text()
+    assert "London" in picture.read_text()
+    assert "So far, but 1 write was lost" in picture.read_text()
 
 
 def test_documented_python_example_round_trips_the_first_story(
