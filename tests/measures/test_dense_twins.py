@@ -82,14 +82,11 @@ def list_limits(seed):
                 yield Limit(f"{limit.text} for {trial}", nodes, is_generous, is_confirmed)
 
 
-@pytest.fixture(scope="module")
-def limits():
-    return [limit for seed in range(TRIALS) for limit in list_limits(seed)]
-
-
 @pytest.mark.extended
+@pytest.mark.timeout(40 * TRIALS)
 @pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
-def test_the_default_confirms_no_broken_limit_and_refuses_few_generous_ones(limits):
+def test_the_default_confirms_no_broken_limit_and_refuses_few_generous_ones():
+    limits = [limit for seed in range(TRIALS) for limit in list_limits(seed)]
     broken = [it for it in limits if not it.is_generous]
     assert len(broken) > TRIALS
     assert [it.trial for it in broken if it.is_confirmed] == []
