@@ -17,7 +17,7 @@ QUORUM = {"read_consistency": "QUORUM", "write_consistency": "QUORUM"}
 RING = {
     "policy": "cassandra",
     "nodes": 5,
-    "settings": {**QUORUM, "num_tokens": 16, "ring_delay": "5s"},
+    "settings": {**QUORUM, "num_tokens": 16, "ring_delay": "5s", "token_seed": 0},
     "workload": {"rate": 2, "keys": 12, "read_share": 0},
 }
 
