@@ -163,6 +163,9 @@ def test_every_link_shows_the_same_by_a_click_after_a_reload_and_in_a_new_tab(re
     assert {it.split("&")[0] for it in targets} >= {"#trials", "#why", "#def-linearizable"}
     contents = set()
     for target in targets:
+        # The plots of a fold that stays open would be drawn again after every reload.
+        report.js(f"{CLOSER}.open = false; return new Promise(done => setTimeout(done, 0))")
+        report.until("return !location.hash.includes('closer')")
         link = f"{links}.find(it => it.dataset.link === {target!r})"
         promised = report.js(f"const {{href}} = {link}; {link}.click(); return href")
         clicked = shown(report)
