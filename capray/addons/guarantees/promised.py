@@ -4,9 +4,9 @@
 configuration lacks, so that summaries and `--require` confirm no zero that was only luck.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from functools import cache
-from typing import Any
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -88,7 +88,7 @@ def find_promising_settings(scenario: Scenario) -> dict[str, Any]:
 def _list_documented_changes(scenario: Scenario) -> Iterator[dict[str, Any]]:
     """Yield the changes that lead to each documented configuration that can be linearizable."""
     settings = scenario.policy_settings
-    for config, values in _documented_values(scenario.policy_class):
+    for config, values in _documented_values(cast(Hashable, scenario.policy_class)):
         if any(claim.level == STRICTEST.level for claim in config.claims.values()):
             yield {name: it for name, it in values.items() if getattr(settings, name) != it}
 
@@ -116,7 +116,7 @@ def _documented_values(policy: type[Replica]) -> list[tuple[LadderConfig, dict[s
 
 def find_closest_entry(policy: type[Replica], settings: Settings) -> PromiseEntry:
     """Return the guarantees of the documented configuration that differs least from `settings`."""
-    if not (documented := _documented_values(policy)):
+    if not (documented := _documented_values(cast(Hashable, policy))):
         return PromiseEntry("", {"": STRICTEST})
     closest, _ = min(
         documented,
