@@ -32,8 +32,11 @@ from capray.sweep.specification.selection import CAP_CLASSES
 from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 # The real servers had these settings, so the trials that are compared with them have them too.
-AS_IN_CASSANDRA_5_0_4 = "--set fd_max_interval=2000000s --set hint_timers_drift=false"
+AS_IN_CASSANDRA_5_0_4 = (
+    "--set fd_max_interval=2000000s --set hint_timers_drift=false --set token_seed=0"
+)
 AS_IN_REAL_MYSQL = "--set max_connections=151 --set client_hosts=0,1,2"
+AS_IN_ZOOKEEPER_3_8 = "--set fails_on_early_commit=true"
 
 
 def rerun_sweeps() -> None:
@@ -57,10 +60,11 @@ def rerun_sweeps() -> None:
 
 def rerun_real_points() -> None:
     """Simulate 16 seeds of the real trials' points that the stored sweeps lack."""
+    as_measured = {"ca": AS_IN_REAL_MYSQL, "cp": AS_IN_ZOOKEEPER_3_8, "ap": AS_IN_CASSANDRA_5_0_4}
     for real, cap_class in zip(sawtooth.REAL, CAP_CLASSES, strict=True):
         durations = ",".join(row["duration"] for row in Results(real).ordered())
         points = f"--policy {cap_class} --nodes 3 --durations {durations}"
-        settings = {"ca": AS_IN_REAL_MYSQL, "ap": AS_IN_CASSANDRA_5_0_4}.get(cap_class.lower(), "")
+        settings = as_measured[cap_class.lower()]
         command = f"-m capray sweep {points} {settings} --seeds 16 --engine local"
         store_sweep(command, sawtooth.SIMULATED / real.name)
 
@@ -70,6 +74,7 @@ def rerun_real_points() -> None:
     )
 
     points = f"--policy ca,cp --nodes 3,21 --durations 5s,20s,60s {AS_IN_REAL_MYSQL}"
+    points += f" {AS_IN_ZOOKEEPER_3_8}"
     store_sweep(f"-m capray sweep {points} --seeds 16 --engine local", SCRIPT_RESULTS[SMALL_REAL])
 
     sweep = sweep_from_manifest(Results(REAL).manifest())

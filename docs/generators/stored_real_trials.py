@@ -23,7 +23,13 @@ HINTS = ROOT / "results/hinted-handoff"
 REAL = ROOT / "results/real/main-experiment"
 # These real trials ran with earlier defaults, which the nine-database sweep no longer has.
 AS_MEASURED = SIMULATED / "as-measured"
-AS_MEASURED_LABELS = ("cassandra ONE, RF n", "cassandra QUORUM, RF n", "etcd")
+AS_MEASURED_LABELS = (
+    "cassandra ONE, RF n",
+    "cassandra QUORUM, RF n",
+    "etcd",
+    "kafka, leader confirms",
+    "zookeeper, leader in minority",
+)
 SMALL_REAL = ROOT / "results/real/quick-start-3"
 CASSANDRA_REAL = ROOT / "results/real/quick-start-cassandra"
 LARGE_REAL = ROOT / "results/real/quick-start-21"
@@ -34,7 +40,7 @@ SCRIPT_RESULTS = {
     SMALL_REAL: QUICK_START / "as-measured-ca-cp",
     CASSANDRA_REAL: QUICK_START / AS_MEASURED.name,
     LARGE_REAL: QUICK_START / "as-measured-ca-cp",
-    OBSERVERS_REAL: QUICK_START,
+    OBSERVERS_REAL: QUICK_START / "as-measured-ca-cp",
     HINTS_REAL: HINTS,
 }
 TABLE_DURATION = "60s"

@@ -32,6 +32,7 @@ from capray.addons.validation.partial_partition.rules import (
     SENTINEL,
     ZAB,
 )
+from capray.addons.validation.policy_presets import ZOOKEEPER_3_8
 from capray.errors import show_us
 from capray.sweep.study_framework.study import select_names
 from capray.sweep.study_framework.table_rows import select_table_rows
@@ -44,7 +45,7 @@ POLICIES = (
     Policy(PRE_VOTE, "etcd", {"version": "3.4", "pre_vote": True, "check_quorum": False}),
     Policy(CHECK_QUORUM, "etcd", {"version": "3.4"}),
     Policy(BOTH, "etcd", {"version": "3.5"}),
-    Policy(ZAB, "zookeeper", {}),
+    Policy(ZAB, "zookeeper", ZOOKEEPER_3_8),
     Policy(SENTINEL, "redis", {}),
     Policy(POSTGRES, "postgres", {"standby": 2, "promotion": "automatic", "rejoin": "never"}),
 )

@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any
 
 from capray import Grid, Study, Sweep, Variant, run_sweep_script
+from capray.addons.validation.policy_presets import ZOOKEEPER_3_8
 from capray.addons.validation.range_page import build_comparison_page
 from capray.addons.validation.real_comparison import compare_by_label
 from capray.addons.validation.real_measurements import Measurement
@@ -49,7 +50,7 @@ def repeat(real: Measurement) -> tuple[Variant, Grid]:
     """Return the configuration and the one point that repeat a real measurement."""
     settings: dict[str, Any]
     if real.source == "zookeeper":
-        settings = {"tick_time": "2s", "sync_limit": 5}
+        settings = {"tick_time": "2s", "sync_limit": 5, **ZOOKEEPER_3_8}
         shape = ZOOKEEPER_SHAPES[real.scenario["variant"]]
         base = ZOOKEEPER_BASE
     else:

@@ -44,7 +44,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from capray import Grid, Study, Sweep, Variant, duration_us, run_sweep_script
-from capray.addons.validation.policy_presets import AS_MEASURED
+from capray.addons.validation.policy_presets import AS_MEASURED, ZOOKEEPER_3_8
 from capray.addons.validation.real_server_runs.comparison import answers, pad_partition_duration
 from capray.addons.validation.real_server_runs.metrics import BESIDE, TITLES, row_of
 from capray.addons.validation.real_server_runs.report import AFTER_S, page
@@ -85,9 +85,9 @@ PHASE = {"tick_phase": "1.8s", "tick_phase_width": "0.5s"}
 SYSTEMS: dict[str, tuple[str, dict[str, Any]]] = {
     "etcd": ("etcd", {"version": "3.4"}),
     "etcd_ser": ("etcd", {"version": "3.4", "read_consistency": "serializable"}),
-    "zookeeper": ("zookeeper", PHASE),
-    "zookeeper_1s": ("zookeeper", {**PHASE, "sessions": "shared"}),
-    "zookeeper_sync": ("zookeeper", {**PHASE, "read_mode": "sync"}),
+    "zookeeper": ("zookeeper", PHASE | ZOOKEEPER_3_8),
+    "zookeeper_1s": ("zookeeper", {**PHASE, **ZOOKEEPER_3_8, "sessions": "shared"}),
+    "zookeeper_sync": ("zookeeper", {**PHASE, **ZOOKEEPER_3_8, "read_mode": "sync"}),
     "redis": ("redis", {"down_after": "5s", "quorum": 3}),
     "postgres": ("postgres", {"standbys": [], "rejoin": "rewind"}),
 }

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from capray.addons.validation.policy_presets import AS_MEASURED
+from capray.addons.validation.policy_presets import AS_MEASURED, ZOOKEEPER_3_8
 from capray.addons.validation.range_page import build_comparison_page
 from capray.addons.validation.real_comparison import (
     OTHER_SCENARIO,
@@ -45,7 +45,7 @@ REAL = (
     MeasuredLock(
         label="ZooKeeper; the holder stops when its connection is lost",
         policy="zookeeper",
-        settings={},
+        settings=ZOOKEEPER_3_8,
         holder={},
         digest="9ff00729a67a3e07e1e3f75ccabc7f65",
         ranges={"next_s": (8.2, 12.3), "both_s": (0, 0)},
@@ -53,7 +53,7 @@ REAL = (
     MeasuredLock(
         label="ZooKeeper; the holder stops when its session is lost",
         policy="zookeeper",
-        settings={},
+        settings=ZOOKEEPER_3_8,
         holder={"trust_suspended": False},
         digest="9192389f9c04733b463a1f9f795b3884",
         ranges={"next_s": (8.2, 12.3), "both_s": (18.1, 26.6)},

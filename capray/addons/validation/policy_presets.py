@@ -20,6 +20,8 @@ AS_MEASURED: dict[str, Settings] = {
         "hint_timers_drift": False,
     },
 }
+# The measured ZooKeeper was release 3.8.0. New real trials run a later release, which refuses this.
+ZOOKEEPER_3_8: Settings = {"fails_on_early_commit": True}
 SENTINEL: Settings = {"down_after": "2s", "failover_timeout": "10s"}
 # For a PostgreSQL standby.
 PROMOTED: Settings = {"promotion": "automatic", "failover_timeout": "4s", "rejoin": "rewind"}

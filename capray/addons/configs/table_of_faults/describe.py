@@ -351,7 +351,9 @@ def _describe_worsening(before: FaultRow, after: FaultRow) -> str:
     changes = []
     if IMPROVEMENT * new.lost_us > old.lost_us:
         changes.append(f"{_format_loss(new.lost_us)} of writes are lost")
-    if IMPROVEMENT * new.outage_us > old.outage_us <= new.outage_us - LEAST_OUTAGE_US:
+    # A pause between sparse requests is no price of a change.
+    outage_us = int(after.outage.low) if after.outage.kind is Kind.AT_MOST else new.outage_us
+    if IMPROVEMENT * outage_us > old.outage_us <= outage_us - LEAST_OUTAGE_US:
         earlier = f" instead of {format_duration(old.outage_us)}" if old.outage_us else ""
         changes.append(f"writes fail {_describe_outage(after)}{earlier}")
     if (
