@@ -28,7 +28,6 @@ from capray.commands.support.sweeps.sweep_axes import (
 from capray.commands.support.sweeps.sweep_changes import apply_sweep_changes
 from capray.commands.support.sweeps.sweep_options import BEYOND_STOCK, SweepOptions
 from capray.commands.support.sweeps.sweep_request import SweepRequest
-from capray.commands.support.trials.trial_options import policy_named_by
 from capray.errors import ClusterSizeWarning, refused_because, warn_input
 from capray.scenario.toml_format import read_toml
 from capray.scenario.zones import parse_zones
@@ -59,6 +58,9 @@ def _with_policy_argument(options: SweepOptions) -> SweepOptions:
         or os.path.isfile(options.spec / "manifest.json")
     ):
         return options
+    # That module imports the reader of configuration files, which other sweeps do not need.
+    from capray.commands.support.trials.trial_options import policy_named_by
+
     names = split_at_commas([str(options.spec)])
     if not all(is_cap_class(name) or policy_named_by(Path(name)) for name in names):
         return options

@@ -9,7 +9,8 @@ import math
 
 from capray.measures.measure import definition_of
 from capray.measures.promises import PROMISING_SETTINGS, Promise, lacks_promise
-from capray.measures.readings import Doubt, Metrics, by_write_order, read
+from capray.measures.reading_types import Doubt
+from capray.measures.readings import Metrics, by_write_order, read
 
 LEAST_MARGIN_US = 500_000
 _DISCARDED = ("discarded_writes", "never_visible_writes")  # Real trials have only the second.

@@ -12,8 +12,8 @@ from typing import Literal, NamedTuple
 from capray.measures.definition import Anomaly
 from capray.measures.directions import is_anomaly_total
 from capray.measures.measure import definition_of
+from capray.measures.reading_types import Doubt
 from capray.measures.readings import (
-    Doubt,
     Metrics,
     is_flag_of_bound,
     is_needed_for_readings,

@@ -23,6 +23,8 @@ from capray.measures.inputs.history_columns import Flags, HistoryColumns
 from capray.measures.inputs.phases import PHASES, FaultTimeline, PhaseSegment
 from capray.measures.inputs.register_view import initial_of
 from capray.measures.inputs.trial_data import TrialData
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
 from capray.measures.service import settling
 from capray.measures.service.availability import find_boot_ends, flag_boot_operations
 from capray.record.record import CLIENT_TIMEOUT, Record
@@ -161,12 +163,6 @@ def _losses(seen: TrialData) -> polars.Series:
         shown = FinalState(seen).is_shown_by
         lost = lost or find_provably_lost_writes(ops, seen.initial, shown) or []
     row = lost_writes.measure(seen) | logs.measure(seen) | settling.measure(seen)
-    doubts = (
-        lost_writes.LOWER_BOUND,
-        lost_writes.UNAVAILABLE,
-        lost_writes.UNCHECKED,
-        "unsettled_loss",
-    )
-    is_exact = row["lost_writes"] is not None and not any(map(row.get, doubts))
+    is_exact = read(row, "lost_writes", needs_evidence=False).kind is Kind.EXACT
     is_lost = _flag(seen, lost)
     return _null_unless(is_lost | ops.of["write"] & ops.acknowledged & is_exact, is_lost)

@@ -35,14 +35,8 @@ from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.replica_values import replica_values_at
 from capray.measures.inputs.timeouts import has_timed_out
 from capray.measures.measure import find_column, unknown_metric
-from capray.measures.readings import (
-    NEVER,
-    Doubt,
-    Reading,
-    by_write_order,
-    read,
-    why_loss_is_unknown,
-)
+from capray.measures.reading_types import NEVER, Doubt, Reading
+from capray.measures.readings import by_write_order, read, why_loss_is_unknown
 from capray.measures.service.leaders import leaderless_spans
 from capray.record.lasting_writes import record_without_lasting_ttls
 from capray.record.operation_kinds import EXPIRING

@@ -8,7 +8,8 @@ and a number becomes null.
 from collections.abc import Iterable
 
 from capray.common.plain_data import Row
-from capray.measures.readings import Doubt, Kind, lacks_success, list_inexact_columns, read
+from capray.measures.reading_types import Doubt, Kind
+from capray.measures.readings import lacks_success, list_inexact_columns, read
 
 
 def clear_unproven_values(row: Row) -> Row:

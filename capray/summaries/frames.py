@@ -12,7 +12,8 @@ import polars
 
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
-from capray.measures.readings import Kind, history_only_column, is_needed_for_readings
+from capray.measures.reading_types import Kind
+from capray.measures.readings import history_only_column, is_needed_for_readings
 from capray.summaries.captions.display_names import variants_of
 from capray.summaries.captions.mean_text import format_mean_of_rows
 from capray.summaries.curves.axes import select_trials

@@ -10,7 +10,9 @@ from decimal import Decimal
 from typing import Any
 
 from capray.common.theme import format_count
-from capray.measures.readings import Kind, Reading, combine, mark_bound, word
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import combine
+from capray.measures.wording import mark_bound, word
 from capray.sweep.stats import summarize
 from capray.sweep.study_framework.measured_vs_published import (
     IN_ANSWER,

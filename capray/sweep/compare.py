@@ -20,13 +20,9 @@ from capray.errors import UNITS_US, InputError, duration_us, invalid_value, spel
 from capray.measures.directions import DECLARATION_SUFFIX, is_anomaly_total
 from capray.measures.findings import unit_of
 from capray.measures.measure import find_column
-from capray.measures.readings import (
-    Doubt,
-    describe_never_ended,
-    flag_metric_of,
-    read,
-    timed_metric_of,
-)
+from capray.measures.reading_types import Doubt
+from capray.measures.readings import flag_metric_of, read, timed_metric_of
+from capray.measures.wording import describe_never_ended
 from capray.record.stored_records import is_real
 from capray.sweep.comparison.code_differences import (
     describe_code_differences,

@@ -6,7 +6,8 @@ from pathlib import Path
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.measures.readings import explain_bounds, read, read_slower_node_outage, word
+from capray.measures.readings import read, read_slower_node_outage
+from capray.measures.wording import explain_bounds, word
 from capray.summaries.points.applicability import stale_reads_apply
 from generators.command_outputs import run
 from generators.doc_pages import markdown_table

@@ -8,7 +8,7 @@ from capray.addons.real_servers.comparison import ComparedMetric, compare_with_s
 from capray.addons.validation.real_comparison import ENOUGH_TRIALS
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, format_duration, percent
-from capray.measures.readings import word
+from capray.measures.wording import word
 from capray.summaries.captions.display_names import add_display_names
 from capray.summaries.curves.axes import point_of
 from capray.summaries.curves.caption import name_real_servers

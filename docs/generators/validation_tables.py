@@ -12,15 +12,9 @@ from capray.addons.validation.differential.limits import format_limits
 from capray.addons.validation.differential.predictions import read_judged_schedules
 from capray.common.plain_data import Row
 from capray.common.theme import join_names
-from capray.measures.readings import (
-    GROWTH_MARK,
-    IN_SENTENCE,
-    WRITE_OUTAGE,
-    Limits,
-    combine,
-    read,
-    word,
-)
+from capray.measures.reading_types import Limits
+from capray.measures.readings import WRITE_OUTAGE, combine, read
+from capray.measures.wording import GROWTH_MARK, IN_SENTENCE, word
 from capray.policies.profiles import all_profiles
 from capray.summaries.points.applicability import is_loss_measurable
 from capray.sweep.results import Results

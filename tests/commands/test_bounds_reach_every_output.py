@@ -11,7 +11,8 @@ from support.doubts.faults import find_faults, states_for
 from support.doubts.outputs import list_outputs, run_output
 from support.doubts.states import DOUBTS, STATES, overwrite
 
-from capray.measures.readings import Doubt, read
+from capray.measures.reading_types import Doubt
+from capray.measures.readings import read
 
 QUICK = {
     **dict.fromkeys(("run", "run-seeds", "require-loss", "require-outage"), DOUBTS),

@@ -75,4 +75,5 @@ def test_every_column_is_declared(kind):
 
 def test_the_trials_have_a_column_of_every_metric():
     covered = {parse_column(column).definition for kind in TRIALS for column in columns_of(kind)}
-    assert [definition.measure for definition in DEFINITIONS if definition not in covered] == []
+    # Only the reader of earlier results gives this column.
+    assert [it.measure for it in DEFINITIONS if it not in covered] == ["outage_lacks_upper_bound"]

@@ -7,7 +7,8 @@ from support.record_builders import S, measure_history, partition_window, write
 
 from capray import measure, simulate
 from capray.addons.choose.constraints import parse_constraint
-from capray.measures.readings import Kind, read
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
 from capray.measures.story_expectations import MeasuredRecord, judge
 
 CUT = [partition_window(10 * S, 20 * S, (0,), (1, 2))]

@@ -4,7 +4,8 @@ import pytest
 from support.contention import contended
 
 import capray
-from capray.measures.readings import Kind, read
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
 
 POWER_FAILURE = {"kind": "crash-host", "nodes": [0, 1, 2], "for": "5s"}
 

@@ -22,7 +22,8 @@ from capray.common.theme import format_duration
 from capray.explaining.trial.summary import summarize_trial
 from capray.measures.conditions import contradicting_column
 from capray.measures.measure import DEFINITIONS, find_column
-from capray.measures.readings import NEVER, NODE_GAP, NODE_OUTAGE, Doubt, Kind, is_unsettled, read
+from capray.measures.reading_types import NEVER, NODE_OUTAGE, Doubt, Kind
+from capray.measures.readings import NODE_GAP, is_unsettled, read
 from capray.measures.story_expectations import MeasuredRecord, judge
 from capray.policies import POLICIES
 from capray.reports.curves_file import load_curves

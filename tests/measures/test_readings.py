@@ -6,14 +6,9 @@ from statistics import fmean, median
 import pytest
 
 from capray.addons.choose.constraints import parse_constraint
-from capray.measures.readings import (
-    IN_SENTENCE,
-    NEVER,
-    Kind,
-    combine,
-    read,
-    word,
-)
+from capray.measures.reading_types import NEVER, Kind
+from capray.measures.readings import combine, read
+from capray.measures.wording import IN_SENTENCE, word
 
 OUTAGE = "write_outage_us"
 UNSETTLED = {"unsettled": "node 0 was starting", "unsettled_outage": True}

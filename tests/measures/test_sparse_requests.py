@@ -11,7 +11,9 @@ from capray import Results, measure
 from capray.addons.choose.constraints import parse_constraint
 from capray.common.theme import format_duration
 from capray.measures.promises import UNPROMISED
-from capray.measures.readings import RPO, WRITE_OUTAGE, Kind, format_range, read, word
+from capray.measures.reading_types import Kind
+from capray.measures.readings import RPO, WRITE_OUTAGE, read
+from capray.measures.wording import format_range, word
 from capray.record.record import Version
 
 # Node 0 leads a, b and c. It only follows d, and has no replica of e.

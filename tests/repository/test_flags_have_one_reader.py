@@ -45,6 +45,7 @@ def test_no_output_reads_a_flag():
     declarations = (
         "measures/definition.py",
         "measures/columns.py",
+        "measures/descriptions.py",
         "measures/study_definitions.py",
     )
     allowed = ("measures/readings.py", *declarations, *COMPUTE_ROWS, *STORE_OR_EXPORT_ROWS)

@@ -156,7 +156,7 @@ def test_a_large_tracked_file_gets_only_a_digest_unless_it_is_listed(project, ca
     assert "only a digest of limit.csv" in capsys.readouterr().err
     write_files(project, {"limit.csv": "2" + "\n" * 1_000_000})
     sweep(2)
-    assert "may have changed with limit.csv" in capsys.readouterr().err
+    assert "because limit.csv has changed" in capsys.readouterr().err
     write_files(project, {"limit.csv": "2" + "\r\n" * 1_000_000})
     assert sweep(2, ["limit.csv"]) == ({"mine.py", "limit.csv"},) * 2
     assert "may have changed" not in capsys.readouterr().err
@@ -234,11 +234,10 @@ def test_a_change_to_an_unshared_file_is_noticed_in_any_trial(any_project, name,
     sweep()
     assert sweep(2) == ({"mine.py"},) * 2
     write_files(any_project, {name: "2"})
-    with pytest.raises(InputError, match=r"value of trial crdt\|3\|.* was 1 and is now 2"):
-        sweep(4)
-    assert len(Results("out").rows()) == 4
     grown = build_sweep_manifest(build_sweep(4), "local", "")
     assert reuse_trials_of_fewer_seeds(grown, Path("other")) is None
+    sweep(4)
+    assert [row["value"] for row in Results("out").rows() if row["value"]] == [2]
 
 
 def test_other_custom_code_is_checked_with_one_trial_of_each_configuration(project, monkeypatch):
@@ -249,8 +248,8 @@ def test_other_custom_code_is_checked_with_one_trial_of_each_configuration(proje
     sweep(2)
     assert sys.modules["mine"].CALLS == [2]
     monkeypatch.setattr(sys.modules["mine"], "int", lambda text: 5, raising=False)
-    with pytest.raises(InputError, match="was 1 and is now 5"):
-        run_sweep(build_sweep(3), "out", engine="local")
+    results = run_sweep(build_sweep(3), "out", engine="local")
+    assert {row["value"] for row in results.rows()} == {5}
 
 
 @pytest.mark.extended

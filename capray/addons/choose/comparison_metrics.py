@@ -14,7 +14,9 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
-from capray.measures.readings import IN_SENTENCE, NEVER, Kind, Reading, mark_bound, read, word
+from capray.measures.reading_types import NEVER, Kind, Reading
+from capray.measures.readings import read
+from capray.measures.wording import IN_SENTENCE, mark_bound, word
 
 SAME = 0.03  # Fractions of requests that differ by at most this much count as equal.
 # At or below NONE a side counts as unavailable, and at or above ALL as available.

@@ -29,7 +29,8 @@ from capray.measures.measure import (
     renamed_metric,
     unknown_metric,
 )
-from capray.measures.readings import NEVER, Metrics, Reading, read
+from capray.measures.reading_types import NEVER, Reading
+from capray.measures.readings import Metrics, read
 from capray.sweep.running.adaptive_seeds import standard_metric_names
 
 FORM = re.compile(r"\s*(\w+)\s*(<=|>=|=)\s*(.+?)\s*")

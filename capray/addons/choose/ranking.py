@@ -20,7 +20,7 @@ from capray.addons.choose.trials import CandidateTrials
 from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of
-from capray.measures.readings import NEVER, Reading
+from capray.measures.reading_types import NEVER, Reading
 from capray.sweep.stats import paired_difference, summarize_metric
 
 

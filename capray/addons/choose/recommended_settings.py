@@ -32,7 +32,9 @@ from capray.addons.choose.trials import CandidateTrials
 from capray.common.plain_data import Row
 from capray.common.theme import join_names, percent
 from capray.errors import show_us
-from capray.measures.readings import NEVER, NO_VALUE, Kind, explain_bounds, mark_bound, read
+from capray.measures.reading_types import NEVER, Kind
+from capray.measures.readings import read
+from capray.measures.wording import NO_VALUE, explain_bounds, mark_bound
 from capray.policies.common.render_config_files import format_value, render_config_files
 from capray.scenario.scenario import Scenario
 

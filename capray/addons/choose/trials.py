@@ -24,7 +24,8 @@ from capray.common.addon_hooks import AddonHook
 from capray.common.plain_data import Row
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.measure import measure
-from capray.measures.readings import NEVER, read
+from capray.measures.reading_types import NEVER
+from capray.measures.readings import read
 from capray.ray_actors.engines.engine import Engine
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario

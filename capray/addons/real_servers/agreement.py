@@ -19,7 +19,7 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from capray.measures.readings import NEVER, Kind, Limits, Reading
+from capray.measures.reading_types import NEVER, Kind, Limits, Reading
 
 LARGEST = sys.float_info.max  # The most that a lower bound allows, apart from `NEVER`.
 ROUNDING = 1e-9  # Sums such as 0.1 + 0.2 must not decide a verdict.

@@ -5,7 +5,9 @@ from html import escape
 
 from capray.addons.validation.real_comparison import select_judged
 from capray.common.theme import format_count, join_names
-from capray.measures.readings import Kind, Reading, combine, word
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import combine
+from capray.measures.wording import word
 from capray.summaries.study_ranges import format_rounded
 from capray.sweep.study_framework.measured_vs_published import IN_ANSWER, Answer
 

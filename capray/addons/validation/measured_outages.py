@@ -10,7 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import is_ok
-from capray.measures.readings import Doubt, Kind, Reading, flag_metric_of, read
+from capray.measures.reading_types import Doubt, Kind, Reading
+from capray.measures.readings import flag_metric_of, read
 from capray.measures.stored_doubts import with_stored_doubts
 from capray.record.record import Operation
 from capray.replica import SECOND

@@ -16,7 +16,7 @@ from capray.addons.real_servers.agreement import judge_readings
 from capray.addons.validation.real_measurements import Measurement, MeasurementFile
 from capray.common.plain_data import Row
 from capray.measures.inputs.phases import is_ok, kind_of
-from capray.measures.readings import NEVER, Doubt, Kind, Reading
+from capray.measures.reading_types import NEVER, Doubt, Kind, Reading
 from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.record.record import Record
 from capray.summaries.study_ranges import Values, format_range, summarize_range

@@ -27,21 +27,18 @@ from capray.measures.consistency.list_anomalous_operations import LOST
 from capray.measures.definition import Anomaly
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.trial_data import trial_data_of
+from capray.measures.reading_types import Doubt, Kind
 from capray.measures.readings import (
     BY_WORKLOAD,
-    IN_SENTENCE,
     RPO,
-    Doubt,
-    Kind,
-    format_range,
     is_converged_by_workload,
     is_unsettled,
-    mark_bound,
     read,
     read_last_failure_us,
 )
 from capray.measures.service import never_worked
 from capray.measures.service.settling import describe_unsettled
+from capray.measures.wording import IN_SENTENCE, format_range, mark_bound
 from capray.record.record import FaultWindow, Record
 from capray.replica import SECOND
 from capray.scenario.fault_kinds import kind_named

@@ -20,7 +20,7 @@ from capray.common.theme import (
     make_units_nonbreaking,
     percent,
 )
-from capray.measures.readings import GROWTH_MARK
+from capray.measures.wording import GROWTH_MARK
 from capray.plotting.drawing.canvas import Drawing
 from capray.summaries.headline.cells import (
     NOT_MEASURED,

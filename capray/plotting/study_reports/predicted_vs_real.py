@@ -10,7 +10,7 @@ from textwrap import wrap
 from typing import NamedTuple
 
 from capray.common.theme import LIGHT, format_count
-from capray.measures.readings import Kind
+from capray.measures.reading_types import Kind
 from capray.plotting.curves.layout.curve_scales import round_ticks
 from capray.plotting.curves.layout.plot_frame import MARGIN, Pen, draw_legend
 from capray.plotting.drawing.canvas import Drawing

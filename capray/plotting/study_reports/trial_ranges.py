@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 import plotly.graph_objects as go
 
-from capray.measures.readings import Kind
+from capray.measures.reading_types import Kind
 from capray.plotting.drawing.style import COLOURS, INK, apply_common_layout, with_opacity
 from capray.plotting.study_reports.drawing import make_panels, make_scatter
 from capray.summaries.curves.configuration_styles import LineStyle

@@ -11,7 +11,8 @@ import numpy as np
 from capray.common.display_table import DisplayTable, TableCell, TableRow
 from capray.common.theme import join_names
 from capray.measures.findings import unit_of
-from capray.measures.readings import NO_VALUE, Kind, mark_bound
+from capray.measures.reading_types import Kind
+from capray.measures.wording import NO_VALUE, mark_bound
 from capray.plotting.drawing.canvas import PAGE, render_responsive
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.reports.pages.curves_html import curves_as_html

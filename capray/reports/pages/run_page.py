@@ -22,7 +22,9 @@ from capray.explaining.trial.headline import (
 )
 from capray.explaining.trial.summary import summarize_trial
 from capray.measures.findings import unit_of
-from capray.measures.readings import IN_SENTENCE, Kind, read, word
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
+from capray.measures.wording import IN_SENTENCE, word
 from capray.record.record import Record
 from capray.reports.pages.html import LESSON, HtmlPage, Section, collapsible_section
 from capray.reports.pages.report_sections.labels_and_captions import definition_of

@@ -19,12 +19,12 @@ from capray.measures.measure import definition_of, phase_of
 from capray.measures.readings import (
     CONSUMER_LAG,
     combine,
-    format_range,
     is_converged_by_workload,
     is_of_some_keys,
     read,
     times_an_event,
 )
+from capray.measures.wording import format_range
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.voters import describe_voters
 from capray.summaries.points.metric_titles import join_titles, noun_of, uncapitalize

@@ -10,7 +10,9 @@ from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of, unknown_metric
-from capray.measures.readings import IN_SENTENCE, NO_VALUE, Kind, Reading, read, word
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import read
+from capray.measures.wording import IN_SENTENCE, NO_VALUE, word
 from capray.summaries.captions.unsettled_trials import can_grow
 from capray.summaries.points.applicability import stale_reads_apply
 from capray.summaries.points.curve_points import is_true_or_false

@@ -13,13 +13,9 @@ from capray.common.theme import (
     format_count,
     name_or_count_configurations,
 )
-from capray.measures.readings import (
-    Kind,
-    Metrics,
-    is_unsettled,
-    mark_bound,
-    read_or_provable,
-)
+from capray.measures.reading_types import Kind
+from capray.measures.readings import Metrics, is_unsettled, read_or_provable
+from capray.measures.wording import mark_bound
 from capray.summaries.points.plot_series import names_by_label
 from capray.sweep.notes.anomalous_trials import has_lost_writes
 

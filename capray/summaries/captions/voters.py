@@ -9,13 +9,9 @@ from statistics import fmean
 
 from capray.common.plain_data import Row
 from capray.common.theme import bracket_qualifier, format_count, join_names, with_article
-from capray.measures.readings import (
-    IN_SENTENCE_AS_LENGTH,
-    NODE_OUTAGE,
-    Reading,
-    read_slower_node_outage,
-    word,
-)
+from capray.measures.reading_types import NODE_OUTAGE, Reading
+from capray.measures.readings import read_slower_node_outage
+from capray.measures.wording import IN_SENTENCE_AS_LENGTH, word
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.mean_text import format_mean_time
 from capray.summaries.points.plot_series import names_by_label, read_point

@@ -6,13 +6,9 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_duration, percent
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
-from capray.measures.readings import (
-    Kind,
-    Reading,
-    combine,
-    read,
-    word,
-)
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import combine, read
+from capray.measures.wording import word
 from capray.summaries.comparison.change_size import is_decided
 from capray.summaries.points.applicability import read_loss
 from capray.summaries.sweep_summary.point_table import count_linearizable

@@ -23,7 +23,8 @@ from typing import NamedTuple
 from capray.common.plain_data import Row
 from capray.measures.findings import anomaly_kind_of
 from capray.measures.measure import definition_of
-from capray.measures.readings import Reading, history_only_column, timed_metric_of, times_an_event
+from capray.measures.reading_types import Reading
+from capray.measures.readings import history_only_column, timed_metric_of, times_an_event
 from capray.summaries.comparison.change_size import change_sizer, is_decided
 from capray.summaries.comparison.compared_values import average_both, judge_difference, rounds_away
 from capray.sweep.comparison.point_differences import (

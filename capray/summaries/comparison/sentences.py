@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from capray.common.theme import format_count, join_names
 from capray.measures.findings import unit_of
-from capray.measures.readings import OMISSION_MARK, explain_bounds
+from capray.measures.wording import OMISSION_MARK, explain_bounds
 from capray.summaries.captions.reversible_effects import warn_of_reversal
 from capray.summaries.comparison.change_size import censored_change, is_decided
 from capray.summaries.comparison.compared_values import (

@@ -10,7 +10,8 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
-from capray.measures.readings import GROWTH_MARK, UPPER_BOUND_MARK, Kind, explain_bounds
+from capray.measures.reading_types import Kind
+from capray.measures.wording import GROWTH_MARK, UPPER_BOUND_MARK, explain_bounds
 from capray.policies.profiles import registered_profile
 from capray.summaries.captions.conditions import describe_conditions, describe_outages_of_some_keys
 from capray.summaries.captions.unsettled_trials import (

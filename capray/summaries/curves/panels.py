@@ -26,7 +26,9 @@ from capray.common.theme import format_duration
 from capray.measures.definition import Anomaly
 from capray.measures.findings import unit_of
 from capray.measures.measure import parse_column
-from capray.measures.readings import Kind, combine, read, word
+from capray.measures.reading_types import Kind
+from capray.measures.readings import combine, read
+from capray.measures.wording import word
 from capray.record.stored_records import is_real
 from capray.summaries.curves.about_axes import list_keys, read_abouts, with_about_axes
 from capray.summaries.curves.axes import (

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 from capray.common.theme import bracket_qualifier, name_or_count_configurations, percent
 from capray.measures.definition import Anomaly
-from capray.measures.readings import GROWTH_NOTE
+from capray.measures.wording import GROWTH_NOTE
 from capray.summaries.headline.summary_by_database import TWO, DatabaseSummary
 
 MOST_NAMED = 3  # More configurations than this are only counted.

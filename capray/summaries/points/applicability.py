@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from capray.common.plain_data import Row
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, is_linearizable
-from capray.measures.readings import HIDDEN_LOSSES, Doubt, Kind, Reading, read
+from capray.measures.reading_types import Doubt, Kind, Reading
+from capray.measures.readings import HIDDEN_LOSSES, read
 from capray.policies.profiles import registered_profile
 from capray.summaries.points.plot_series import mean_over_seeds
 

@@ -16,10 +16,10 @@ from statistics import median
 from typing import NamedTuple
 
 from capray.common.plain_data import Row
-from capray.measures.consistency.lost_writes import LOWER_BOUND
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
-from capray.measures.readings import Kind, Reading, combine
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import combine, with_hidden_losses
 from capray.summaries.points.applicability import is_loss_measurable, stale_reads_apply
 from capray.summaries.points.outcomes import has_distinct_outcomes
 from capray.summaries.points.plot_series import Estimate, estimate_from_values, read_trial
@@ -96,10 +96,7 @@ def summarize_for_table(rows: Sequence[Row], column: str) -> PointSummary:
     """
     kind = anomaly_kind_of(column)
     if kind is Anomaly.LOST_WRITES and not all(map(is_loss_measurable, rows)):
-        rows = [
-            row if is_loss_measurable(row) else row | {column: None, LOWER_BOUND: True}
-            for row in rows
-        ]
+        rows = [row if is_loss_measurable(row) else with_hidden_losses(row, column) for row in rows]
     summary = summarize_point(rows, column)
     if kind is Anomaly.STALE_READS and not (summary.reading.position or stale_reads_apply(rows)):
         return PointSummary(None, [], 0, False, Reading(column, Kind.NOT_APPLICABLE))

@@ -19,8 +19,8 @@ from capray.common.plain_data import Row
 from capray.errors import duration_us, show_us
 from capray.measures.findings import is_needed_for_findings
 from capray.measures.measure import definition_of
+from capray.measures.reading_types import Reading
 from capray.measures.readings import (
-    Reading,
     combine,
     count_never_ended,
     history_only_column,

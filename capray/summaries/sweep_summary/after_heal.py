@@ -10,7 +10,8 @@ from capray.common.theme import (
     name_or_count_configurations,
 )
 from capray.explaining.trial.outage import describe_no_recovery, unrecovered_kinds
-from capray.measures.readings import read, read_last_failure_us, word
+from capray.measures.readings import read, read_last_failure_us
+from capray.measures.wording import word
 from capray.summaries.points.applicability import has_remote_clients
 from capray.summaries.points.times_after_heal import are_sparse
 

@@ -25,13 +25,8 @@ from typing import NamedTuple
 
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, name_or_count_configurations
-from capray.measures.readings import (
-    NEVER,
-    NODE_OUTAGE,
-    Reading,
-    history_only_column,
-    read_slower_node_outage,
-)
+from capray.measures.reading_types import NEVER, NODE_OUTAGE, Reading
+from capray.measures.readings import history_only_column, read_slower_node_outage
 from capray.summaries.captions.reversible_effects import warn_of_reversal
 from capray.summaries.points.applicability import has_few_requests
 from capray.summaries.points.curve_dimensions import (

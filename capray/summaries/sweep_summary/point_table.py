@@ -15,17 +15,9 @@ from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of, unit_of
 from capray.measures.measure import definition_of
 from capray.measures.promises import NOT_PROMISED, Promise, lacks_promise
-from capray.measures.readings import (
-    NO_VALUE,
-    RPO,
-    WRITE_OUTAGE,
-    Kind,
-    Reading,
-    combine,
-    is_of_some_keys,
-    read,
-    word,
-)
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import RPO, WRITE_OUTAGE, combine, is_of_some_keys, read
+from capray.measures.wording import NO_VALUE, word
 from capray.summaries.captions.conditions import SOME_KEYS
 from capray.summaries.captions.mean_text import format_custom_number, format_mean_count
 from capray.summaries.headline.spread import format_range, format_share_range

@@ -20,7 +20,9 @@ from capray.explaining.trial.unreported_writes import explain_unknown_loss
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, has_trivial_verdict
 from capray.measures.promises import NOT_PROMISED
-from capray.measures.readings import NO_VALUE, OMISSION_MARK, Doubt, explain_bounds, read
+from capray.measures.reading_types import Doubt
+from capray.measures.readings import read
+from capray.measures.wording import NO_VALUE, OMISSION_MARK, explain_bounds
 from capray.summaries.captions.conditions import (
     describe_conditions,
     describe_consumer_lag,

@@ -6,7 +6,7 @@ find no change, although the true value of the second result is much worse.
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from capray.measures.readings import Doubt, Kind, Reading
+from capray.measures.reading_types import Doubt, Kind, Reading
 from capray.sweep.comparison.point_matching import (
     MatchedPoint,
     Place,

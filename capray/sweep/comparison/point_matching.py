@@ -16,7 +16,8 @@ from typing import Any, NamedTuple
 
 from capray.common.plain_data import Row
 from capray.errors import invalid_value
-from capray.measures.readings import Kind, Reading, read
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import read
 from capray.sweep.comparison.trial_lengths import TrialLength, read_trial_length
 from capray.sweep.user_measures import AXIS_PREFIX
 

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 
+from capray.common.atomic_write import replace_file
 from capray.experiments import public_scripts
 from capray.replica.user_modules import KEPT_MAIN, MAIN
 from capray.sweep.storage.manifest import Manifest
@@ -29,7 +30,7 @@ def use_installed_definitions(manifest: Manifest) -> Iterator[None]:
         yield
         return
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, MAIN_FILE).write_text(code, encoding="utf-8")
+        replace_file(Path(folder, MAIN_FILE), code)
         sys.path.append(folder)
         try:
             yield

@@ -14,7 +14,9 @@ import msgspec
 from capray.common.display_table import DisplayTable
 from capray.common.text_files import format_csv
 from capray.errors import invalid_value
-from capray.measures.readings import IN_SENTENCE, Kind, Reading, Wording, combine, word
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import combine
+from capray.measures.wording import IN_SENTENCE, Wording, word
 from capray.sweep.stats import MetricSummary, Summary, summarize
 from capray.sweep.study_framework.text_table import (
     SCREEN_COLUMNS,

@@ -8,7 +8,8 @@ A study gets each reading with `read_trial`, and passes the readings to `answer_
 
 from typing import Any
 
-from capray.measures.readings import Kind, Metrics, Reading, read
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import Metrics, read
 from capray.measures.stored_doubts import with_stored_doubts
 
 

@@ -245,7 +245,7 @@ CASES = {
         (
             "zookeeper",
             3,
-            {"voters": 2, "sync_limit": 7, "init_limit": 5, "fails_on_early_commit": None},
+            {"voters": 2, "sync_limit": 7, "init_limit": 5},
         ),
         [],
     ),

@@ -240,7 +240,7 @@ def test_the_files_are_read_as(name: str, tmp_path: Path) -> None:
 def test_the_user_can_settle_a_doubt(name: str, options: dict[str, Any], tmp_path: Path) -> None:
     config = read(tmp_path, READ[name][0], **options)
     assert not config.unsafe
-    assert ("failover_asks_replicas" in config.settings) == ("Orchestrator" in name)
+    assert ("failover_asks_replicas" in config.settings) == (name == "Percona's Orchestrator")
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from capray.addons.real_servers.comparison import (
     format_comparison,
     precision_of,
 )
-from capray.measures.readings import NEVER
+from capray.measures.reading_types import NEVER
 from capray.scenario.scenario import from_dict
 
 

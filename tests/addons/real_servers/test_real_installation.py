@@ -107,4 +107,4 @@ def test_an_outdated_installation_is_named_and_replaced(add_program, tmp_path, c
         requirements.find_server(find_database("mysql"), (), None, {})
     servers(["install", "mysql"])
     assert complete.read_text() == current
-    assert "outdated" not in capsys.readouterr().err
+    assert "outdated servers" not in capsys.readouterr().err

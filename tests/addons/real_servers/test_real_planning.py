@@ -138,7 +138,7 @@ def test_cassandra_jars_are_found_in_lib_or_the_error_explains_how_to_install_th
 
 
 def test_an_unsupported_mysql_version_is_rejected():
-    with pytest.raises(InputError, match="need MySQL 8.4, but /bin/mysqld is version 10.11.6"):
+    with pytest.raises(InputError, match="need MySQL 8.4 or 9, but /bin/mysqld is version 10.11.6"):
         find_database("mysql")(0, 3, None, {"mysqld": "/bin/mysqld"}).check_version("10.11.6", {})
 
 

@@ -14,7 +14,8 @@ from capray.addons.validation.measured_outages import UNENDED, is_unended, read_
 from capray.addons.validation.real_comparison import is_in_simulated_range
 from capray.addons.validation.real_measurements import parse_measurements
 from capray.commands.experiment import parse_request
-from capray.measures.readings import Kind, read
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
 from capray.record.record import Operation
 from capray.replica import SECOND
 from capray.simulation.trial import simulate

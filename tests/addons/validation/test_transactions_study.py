@@ -13,7 +13,7 @@ from capray.addons.validation.transactions.configurations import CONFIGURATIONS
 from capray.addons.validation.transactions.real_data import MEASUREMENTS, MEASURES
 from capray.common.plain_data import Row
 from capray.experiments.validation.transactions import STUDY
-from capray.measures.readings import NEVER
+from capray.measures.reading_types import NEVER
 from capray.simulation.trial import simulate
 from capray.sweep.grid import build_trial_scenario, points
 

@@ -23,6 +23,7 @@ from capray.summaries.over_time.time_caption import describe_time_curves
 from capray.summaries.over_time.time_curves import build_time_curves
 from capray.sweep.running.trial_replay import replay
 from capray.sweep.running.window_counts import count_trial
+from capray.sweep.storage.migration.rows import without_retired_values
 from capray.sweep.validity.row_comparison import compare_by_stored_columns
 
 S = 1_000_000
@@ -304,7 +305,8 @@ def test_only_counts_of_the_current_form_can_differ_from_a_rerun(small):
     changed = now["window_counts"] | {"window_us": 1}
     assert compare_by_stored_columns(now | {"window_counts": changed}, now, False)
     del changed["splits_us"]
-    assert not compare_by_stored_columns(now | {"window_counts": changed}, now, False)
+    stored = without_retired_values(now | {"window_counts": changed})
+    assert not compare_by_stored_columns(stored, now, False)
 
 
 def row_titles(results):

@@ -168,8 +168,9 @@ def test_a_lost_link_is_shown_and_explained_and_the_next_sweep_reconnects(fake, 
     with (
         pytest.raises(InputError, match=f"{CLIENT} was lost. 3 trials are stored"),
         open_engine(CLIENT, shown.append) as engine,
-        report_cluster_use(engine.session, tmp_path, "abc"),
+        report_cluster_use(engine.session, tmp_path),
     ):
+        engine.session.stored_rows = "abc"
         fake.client.answers = False
         fake.client.aborted.wait(10)
         raise ConnectionError("Client is shutting down.")

@@ -35,6 +35,7 @@ def trials(
             "availability_during": 0.5,
             "lost_writes": 2,
             "lost_write_time_us": 3_000_000,
+            "loss_upper_bound_us": 3_000_000,
             "failover_write_us": 2_000_000 + seed,
             "<my>_retries": 7 + seed,
             **more,

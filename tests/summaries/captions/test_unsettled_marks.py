@@ -9,7 +9,7 @@ from support.headline_rows import LOSER, SLOW, S, cut_of, summary_text
 
 import capray
 from capray.commands.terminal.nine_database_table import format_sweep_table
-from capray.measures.readings import GROWTH_NOTE
+from capray.measures.wording import GROWTH_NOTE
 from capray.plotting.curves.curves_plotly import plot_curves_figure
 from capray.plotting.headline_figure.bars import draw_headline_bars
 from capray.record.record import Unsettled

@@ -4,13 +4,12 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from capray.measures.reading_types import NODE_OUTAGE, Doubt, Kind
 from capray.measures.readings import (
+    LACKS_UPPER_BOUND,
     NODE_GAP,
-    NODE_OUTAGE,
     UPPER_BOUNDS,
     WRITE_OUTAGE,
-    Doubt,
-    Kind,
     flag_metric_of,
     read,
 )
@@ -87,6 +86,7 @@ STATES = {
     "since start": State({"loss_reaches_start": True}, resembles="exact"),
     # The node's gap is an upper bound by its title, so it needs no mark and gets another value.
     "sparse": State(SPARSE | {NODE_GAP: 48 * SECOND}, resembles="exact"),
+    "no upper bound": State({LACKS_UPPER_BOUND: True}, resembles="exact"),
     "never ended": State(unended=OUTAGES, resembles="exact"),
     "node never wrote": State(SLOWER_NODE, unended=NODE_OUTAGE, resembles="slower node"),
     "node unsettled": State(SLOWER_NODE | UNSETTLED, resembles="slower node"),

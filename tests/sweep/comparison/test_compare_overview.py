@@ -49,7 +49,10 @@ def edited(baseline, tmp_path):
     ("changes", "overview"),
     [
         ({}, ["the results are identical"]),
-        ({"wall_s": 9}, ["the results are identical"]),
+        (
+            {"wall_s": 9},
+            ["the results agree in their 6 paired trials", "only one result has wall_s"],
+        ),
         ({"scenario": "other", "record": "other"}, ["the results are identical"]),
         ({"availability": 0.123}, [ONE_DIFFERS]),
         ({"record": "other"}, [ONE_DIFFERS]),

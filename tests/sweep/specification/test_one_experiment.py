@@ -8,7 +8,8 @@ from support.command_line import run_cli
 
 import capray
 from capray.policies import POLICIES, load
-from capray.sweep.grid import build_trial_scenario, points, with_defaults_of
+from capray.sweep.grid import build_trial_scenario, points, sweep_to_dict
+from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 
@@ -82,5 +83,5 @@ def test_a_variant_without_a_shape_meant_the_majority_under_earlier_defaults():
     sweep = capray.Sweep(
         variants=["etcd", capray.Variant(policy="redis")], nodes=[3], durations=["5s"]
     )
-    former = with_defaults_of({"defaults_revision": 1}, sweep)
+    former = sweep_from_manifest({"defaults_revision": 1, "spec": sweep_to_dict(sweep)})
     assert [it.variant.shape for it in points(former)] == ["leader-minority", "majority"]

@@ -14,6 +14,7 @@ from support.recordings import OLD_RESULTS
 import capray
 from capray.sweep.grid import points
 from capray.sweep.running.trial_replay import scenario_of_row
+from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.manifest import engine_of_stored_trials
 from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.study_framework.study import read_study_results
@@ -57,7 +58,8 @@ def test_a_scenario_with_the_old_path_of_a_class_is_reproduced(name, monkeypatch
 def test_a_study_is_recognized(name, study):
     manifest = capray.Results(OLD_RESULTS / name).manifest()
     assert (manifest["kind"], manifest["spec"]["study"]) == ("sweep", study)
-    assert read_study_results(OLD_RESULTS / name).page.table
+    # A retired study has no code that could compute its table.
+    assert bool(read_study_results(OLD_RESULTS / name).page.table) != is_retired(manifest)
 
 
 def test_the_axes_get_the_order_of_the_labels():

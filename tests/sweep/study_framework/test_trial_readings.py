@@ -3,7 +3,8 @@
 import pytest
 
 import capray
-from capray.measures.readings import Kind, read
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
 from capray.measures.stored_doubts import STORED_DOUBTS
 from capray.plotting.study_reports.trial_ranges import RangePlot
 from capray.scenario.scenario import from_dict

@@ -49,18 +49,9 @@ from capray.addons.configs.voter_zones import VoterZones, describe_voter_zones
 from capray.common.theme import format_count, format_duration, join_names
 from capray.errors import duration_us
 from capray.explaining.trial.placements import placements_of
-from capray.measures.readings import (
-    IN_SENTENCE,
-    NEVER,
-    NO_OUTAGE,
-    NODE_OUTAGE,
-    RPO,
-    Kind,
-    combine,
-    format_range,
-    mark_bound,
-    read,
-)
+from capray.measures.reading_types import NEVER, NODE_OUTAGE, Kind
+from capray.measures.readings import RPO, combine, read
+from capray.measures.wording import IN_SENTENCE, NO_OUTAGE, format_range, mark_bound
 from capray.policies import load
 from capray.policies.common.render_config_files import format_value
 from capray.policies.display_names import policy_name

@@ -45,7 +45,7 @@ from capray.addons.configs.table_of_faults.usual_faults import (
 )
 from capray.common.plain_data import Raw
 from capray.common.theme import format_duration
-from capray.measures.readings import NODE_OUTAGE
+from capray.measures.reading_types import NODE_OUTAGE
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

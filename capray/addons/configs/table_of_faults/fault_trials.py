@@ -26,15 +26,8 @@ from capray.common.plain_data import Raw
 from capray.errors import InputWarning, TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at, promotions
 from capray.measures.measure import measure
-from capray.measures.readings import (
-    NODE_OUTAGE,
-    Doubt,
-    Kind,
-    Reading,
-    is_unsettled,
-    read,
-    read_slower_node_outage,
-)
+from capray.measures.reading_types import NODE_OUTAGE, Doubt, Kind, Reading
+from capray.measures.readings import is_unsettled, read, read_slower_node_outage
 from capray.measures.service.request_gaps import UNNOTICED_GAP_US
 from capray.policies.profiles import profile_of
 from capray.ray_actors.engines.engine import Engine

@@ -37,7 +37,8 @@ from capray.addons.real_servers.engine import RealEngine
 from capray.addons.real_servers.plan import find_unsupported
 from capray.common.plain_data import Raw
 from capray.errors import TrialFailure, TrialsFailed
-from capray.measures.readings import Kind, Reading, read
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import read
 from capray.ray_actors.engines.engine import Engine, EngineConfig
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.record import Record

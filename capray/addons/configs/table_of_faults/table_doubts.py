@@ -11,7 +11,9 @@ from capray.addons.configs.table_of_faults.requirements import (
     describe_unsafe_keys,
 )
 from capray.common.theme import format_duration, join_names
-from capray.measures.readings import IN_SENTENCE_AS_LENGTH, Kind, Reading, why_loss_is_unknown, word
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.readings import why_loss_is_unknown
+from capray.measures.wording import IN_SENTENCE_AS_LENGTH, word
 
 
 def warning(table: FaultTable) -> str:

@@ -24,7 +24,8 @@ from capray.addons.validation.differential.predictions import has_intact_seal
 from capray.addons.validation.differential.timeouts import WRONG_TIMEOUTS
 from capray.common.plain_data import Row
 from capray.common.theme import format_count, join_names
-from capray.measures.readings import GROWTH_MARK, IN_SENTENCE, UPPER_BOUND_MARK, Limits
+from capray.measures.reading_types import Limits
+from capray.measures.wording import GROWTH_MARK, IN_SENTENCE, UPPER_BOUND_MARK
 from capray.plotting.study_reports.predicted_vs_real import (
     ScatterPanel,
     ScatterPoint,

@@ -20,7 +20,8 @@ from capray.common.plain_data import Row
 from capray.errors import TrialFailure, TrialsFailed
 from capray.measures.inputs.leadership_spans import leaders_at
 from capray.measures.measure import measure
-from capray.measures.readings import Doubt, Reading, is_needed_for_readings, read
+from capray.measures.reading_types import Doubt, Reading
+from capray.measures.readings import is_needed_for_readings, read
 from capray.ray_actors.engines.engine import Engine
 from capray.ray_actors.jobs.trial_jobs import Job
 from capray.record.record import Record

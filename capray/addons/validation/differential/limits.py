@@ -8,7 +8,8 @@ import math
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from capray.measures.readings import IN_TABLE, Kind, Limits, Reading, Wording, mark_bound
+from capray.measures.reading_types import Kind, Limits, Reading
+from capray.measures.wording import IN_TABLE, Wording, mark_bound
 
 
 def reading_as_json(reading: Reading) -> dict[str, Any]:

@@ -20,7 +20,7 @@ from capray.addons.validation.measured_outages import (
 )
 from capray.addons.validation.real_comparison import compare_if_measured
 from capray.common.plain_data import Row
-from capray.measures.readings import Reading
+from capray.measures.reading_types import Reading
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

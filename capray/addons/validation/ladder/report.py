@@ -29,7 +29,7 @@ from capray.measures.checkers.linearizability import evidence
 from capray.measures.checkers.linearizability.check import check_linearizable
 from capray.measures.checkers.specs.builtin import model_named
 from capray.measures.checkers.verdict import AT_LEAST
-from capray.measures.readings import GROWTH_MARK
+from capray.measures.wording import GROWTH_MARK
 from capray.plotting.drawing.style import INK, apply_common_layout
 from capray.plotting.study_reports.drawing import make_scatter
 from capray.policies.display_names import spell_out_policy

@@ -22,7 +22,7 @@ from capray.common.theme import format_count
 from capray.measures.checkers.verdict import AT_LEAST, Evidence
 from capray.measures.inputs.replica_version_intervals import build_key_versions
 from capray.measures.measure import measure
-from capray.measures.readings import Doubt
+from capray.measures.reading_types import Doubt
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.stats import mean_of, round_significant, wilson_interval

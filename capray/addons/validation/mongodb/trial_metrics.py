@@ -6,7 +6,7 @@ from capray.addons.validation.measured_outages import read_losses, read_outage, 
 from capray.addons.validation.mongodb.real_data import AT_S
 from capray.common.plain_data import Row
 from capray.measures.consistency.list_anomalous_operations import wrong_answers
-from capray.measures.readings import Reading
+from capray.measures.reading_types import Reading
 from capray.record.record import Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

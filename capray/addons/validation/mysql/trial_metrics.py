@@ -22,7 +22,7 @@ from capray.measures.consistency.lost_writes import lost_operations
 from capray.measures.inputs.phases import FaultTimeline
 from capray.measures.inputs.transaction_ledger import has_written, transaction_attempts
 from capray.measures.inputs.trial_data import TrialData
-from capray.measures.readings import Reading
+from capray.measures.reading_types import Reading
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

@@ -27,7 +27,7 @@ from capray.addons.validation.pacelc.trials import (
 )
 from capray.common.plain_data import Row
 from capray.common.theme import LINES, format_count, join_names
-from capray.measures.readings import IN_SENTENCE, word
+from capray.measures.wording import IN_SENTENCE, word
 from capray.plotting.drawing.style import COLOURS as COLOUR_RING
 from capray.plotting.drawing.style import INK, apply_common_layout, hollow_marker
 from capray.plotting.study_reports.drawing import make_panels, make_scatter

@@ -29,7 +29,8 @@ from capray.addons.validation.policy_presets import STORES
 from capray.addons.validation.real_comparison import is_measured_scenario
 from capray.common.plain_data import Row
 from capray.measures.measure import measure
-from capray.measures.readings import Reading, combine
+from capray.measures.reading_types import Reading
+from capray.measures.readings import combine
 from capray.record.record import Operation, Record
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario

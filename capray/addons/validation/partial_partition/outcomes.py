@@ -17,7 +17,8 @@ from capray.addons.validation.real_comparison import is_measured_scenario
 from capray.common.plain_data import Row
 from capray.common.theme import LINES
 from capray.measures.measure import measure
-from capray.measures.readings import IN_TABLE, Kind, Reading, Wording, word
+from capray.measures.reading_types import Kind, Reading
+from capray.measures.wording import IN_TABLE, Wording, word
 from capray.record.record import Record
 from capray.scenario.scenario import Scenario
 from capray.sweep.study_framework.measured_vs_published import IN_ANSWER, PUBLICATION, Answer

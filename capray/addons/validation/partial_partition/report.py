@@ -21,7 +21,9 @@ from capray.addons.validation.partial_partition.outcomes import (
 from capray.addons.validation.partial_partition.rules import OMNI, PAPER, RULES
 from capray.common.plain_data import Row
 from capray.common.theme import LIGHT, bracket_qualifier, format_count, join_names
-from capray.measures.readings import Kind, combine, explain_bounds
+from capray.measures.reading_types import Kind
+from capray.measures.readings import combine
+from capray.measures.wording import explain_bounds
 from capray.plotting.drawing.style import INK
 from capray.plotting.study_reports.drawing import (
     ColouredCell,

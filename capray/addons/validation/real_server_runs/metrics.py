@@ -14,7 +14,8 @@ from capray.addons.validation.real_server_runs.data import MEASUREMENTS
 from capray.common.plain_data import Row
 from capray.measures.checkers.verdict import NEVER_US
 from capray.measures.inputs.phases import FaultTimeline, is_ok, kind_of
-from capray.measures.readings import Reading, flag_metric_of
+from capray.measures.reading_types import Reading
+from capray.measures.readings import flag_metric_of
 from capray.measures.service.availability import failover_columns
 from capray.record.record import Record
 from capray.replica import SECOND

@@ -21,7 +21,7 @@ from capray.measures.inputs.transaction_ledger import (
     ledger_at,
     transaction_attempts,
 )
-from capray.measures.readings import Reading
+from capray.measures.reading_types import Reading
 from capray.record.record import Operation, Record
 from capray.replica import SECOND as S
 from capray.scenario.scenario import Scenario

@@ -9,7 +9,8 @@ import math
 from msgspec.structs import replace
 
 from capray.addons.choose.constraints import Constraint
-from capray.measures.readings import Doubt, Metrics, read
+from capray.measures.reading_types import Doubt
+from capray.measures.readings import Metrics, read
 from capray.replica import SECOND
 from capray.scenario.scenario import Scenario
 

@@ -16,19 +16,9 @@ from capray.measures.conditions import contradicting_column
 from capray.measures.definition import Anomaly
 from capray.measures.findings import findings_of, unit_of
 from capray.measures.promises import NOT_PROMISED, Promise, lacks_promise
-from capray.measures.readings import (
-    IN_SENTENCE,
-    IN_SENTENCE_AS_LENGTH,
-    IN_TABLE,
-    NEVER,
-    Kind,
-    Reading,
-    Wording,
-    combine,
-    read,
-    read_slower_node_outage,
-    word,
-)
+from capray.measures.reading_types import NEVER, Kind, Reading
+from capray.measures.readings import combine, read, read_slower_node_outage
+from capray.measures.wording import IN_SENTENCE, IN_SENTENCE_AS_LENGTH, IN_TABLE, Wording, word
 from capray.policies.display_names import database_name
 from capray.scenario.scenario import Scenario
 from capray.sweep.notes.anomalous_trials import (

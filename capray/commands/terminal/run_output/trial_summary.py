@@ -36,7 +36,9 @@ from capray.explaining.trial.summary import summarize_trial
 from capray.measures.definition import Definition
 from capray.measures.inputs.phases import metric_column_name
 from capray.measures.measure import DEFINED, DEFINITIONS
-from capray.measures.readings import IN_SENTENCE, Kind, read, word
+from capray.measures.reading_types import Kind
+from capray.measures.readings import read
+from capray.measures.wording import IN_SENTENCE, word
 from capray.policies.display_names import database_name, policy_name
 from capray.policies.profiles import profile_of
 from capray.record.record import Record

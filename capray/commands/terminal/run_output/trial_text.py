@@ -27,13 +27,15 @@ from capray.explaining.trial.placements import describe_placements, name_zones
 from capray.explaining.trial.request_tallies import OutcomeRow
 from capray.explaining.trial.summary import TrialSummary
 from capray.measures.inputs.leadership_spans import leaders_at
-from capray.measures.readings import CONSUMER_LAG, NEVER, RPO, format_range, read
+from capray.measures.reading_types import NEVER
+from capray.measures.readings import CONSUMER_LAG, RPO, read
 from capray.measures.side_names import (
     name_nodes,
     name_side_by_nodes,
     name_side_in_words,
     side_order,
 )
+from capray.measures.wording import format_range
 from capray.policies.profiles import profile_of, registered_profile
 from capray.record.record import FaultWindow, Record
 from capray.scenario.fault_kinds import KindsWith

@@ -7,7 +7,7 @@ whole lines of text, because Plotly has no other way to move the text of a singl
 from itertools import count
 from typing import NamedTuple
 
-from capray.measures.readings import Kind
+from capray.measures.reading_types import Kind
 from capray.plotting.drawing.canvas import text_width
 from capray.summaries.curves.caption import BOUND_ARROWS
 

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from capray.measures.readings import NO_VALUE, Kind
+from capray.measures.reading_types import Kind
+from capray.measures.wording import NO_VALUE
 from capray.plotting.curves.layout.curve_scales import round_ticks
 from capray.plotting.curves.layout.curve_sheet import UNIT_SIZE, CurveSheet, RowMark
 from capray.plotting.curves.layout.plot_frame import (

@@ -5,7 +5,8 @@ from functools import partial
 
 from capray.common.plain_data import Row
 from capray.measures.findings import unit_of
-from capray.measures.readings import combine, list_inexact_columns, read, word
+from capray.measures.readings import combine, list_inexact_columns, read
+from capray.measures.wording import word
 from capray.summaries.points.estimate_text import show_value
 
 INEXACT_CELLS = "inexact_cells"  # A row of means keeps the result of `word_inexact_cells` here.

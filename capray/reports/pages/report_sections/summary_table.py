@@ -12,7 +12,7 @@ from capray.common.plain_data import Row
 from capray.common.theme import format_count
 from capray.measures.definition import Anomaly
 from capray.measures.findings import anomaly_kind_of
-from capray.measures.readings import explain_bounds, mark_bound
+from capray.measures.wording import explain_bounds, mark_bound
 from capray.reports.pages.html import link_to
 from capray.reports.pages.report_sections.labels_and_captions import (
     MeasureColumn,

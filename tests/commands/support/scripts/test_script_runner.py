@@ -198,14 +198,14 @@ def run_script(monkeypatch, *words, **functions):
     return capray.run_sweep_script(receiving, "", **functions)
 
 
-def test_further_seeds_extend_the_directory_of_a_plain_script(monkeypatch):
+def test_further_seeds_of_a_plain_script_get_another_directory(monkeypatch):
     monkeypatch.setattr(execute_sweep, "sweep_and_report", lambda *_, **__: None)
     stock, more, changed = (
         run_script(monkeypatch, *typed.split()).path
         for typed in ("", "--seeds 2", "--durations 3s")
     )
-    assert stock == more == Path("results/mine")
-    assert stock != changed
+    assert stock == Path("results/mine")
+    assert len({stock, more, changed}) == 3
 
 
 @pytest.mark.extended
