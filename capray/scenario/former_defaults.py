@@ -2,8 +2,8 @@
 
 Results and saved stories name only the values that were given, and record `DEFAULTS_REVISION`. To
 change the default of a setting, raise that number and add the old value to `former_defaults` in the
-policy's `Settings`. Revision 0 stands for all releases up to 0.14.0, revision 1 for 0.15.0, and
-revision 2 for 0.16.0.
+policy's `Settings`. Revision 0 stands for all releases up to 0.14.0, revision 1 for 0.15.0,
+revision 2 for 0.16.0, and revision 3 for 0.17.0.
 """
 
 from collections.abc import Mapping

@@ -49,7 +49,9 @@ def test_no_output_reads_a_flag():
         "measures/study_definitions.py",
     )
     allowed = ("measures/readings.py", *declarations, *COMPUTE_ROWS, *STORE_OR_EXPORT_ROWS)
-    paths = [*(path for path in FILES if not place(path).startswith(allowed)), *SCRIPTS]
+    # The metric of members.py computes a row too, in which it stores the bounds of part of a trial.
+    scripts = [path for path in SCRIPTS if path.name != "members.py"]
+    paths = [*(path for path in FILES if not place(path).startswith(allowed)), *scripts]
     flags = {str(path): find_flags(path.read_text(encoding="utf-8")) for path in paths}
     assert {path: found for path, found in flags.items() if found} == {}
 
