@@ -18,7 +18,11 @@ from capray.sweep.running.trial_rows import build_default_row
 
 pytestmark = pytest.mark.extended
 
-HANDWRITTEN_REFERENCE = {"reference/stored-results.md", "reference/old-names.md"}
+HANDWRITTEN_REFERENCE = {
+    "reference/stored-results.md",
+    "reference/old-names.md",
+    "reference/older-upgrades.md",
+}
 ANEW = "run: python docs/generate.py"
 MARKED = [(page, *found) for page in MARKED_PAGES for found in BETWEEN.findall(page.read_text())]
 

@@ -15,7 +15,7 @@ import typer
 from capray.commands.cli import app
 from capray.commands.terminal.usage_errors import options_of
 
-NOT_FOR_USERS = ("architecture.md", "contributing.md", "old-names.md")
+NOT_FOR_USERS = ("architecture.md", "contributing.md", "old-names.md", "older-upgrades.md")
 API_PAGES = {"api.md": "capray.", "replica-api.md": "capray.replica."}
 IMPORT = re.compile(r"from (capray[\w.]*) import (\([^)]*\)|[\w, ]+)")
 DOTTED = re.compile(r"(?<![\w/.-])capray(?:\.[A-Za-z_]\w*)+(?::\w+)?")
