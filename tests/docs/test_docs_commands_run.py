@@ -45,10 +45,11 @@ pytestmark = [
 
 # `.ci/run` itself runs the commands that install capray and start the tests. The Ray commands need
 # other machines and an SSH login, so test_docs_ray_cluster.py runs them. The contributors' commands
-# would start `.ci/run` again, or rewrite a file in `tests/`.
+# would start `.ci/run` again, or rewrite a file in `tests/`. `Reader.start_ray_head` has created the
+# token and started a head on a free port before the page does, and the page's worker joins that head.
 NOT_RUN_HERE = (
     r"pip install (?!\./tests)|uv add|python3\.14 -m venv|python -m pytest|ray (up|job|rsync-down)"
-    r"|run lint|python tests/experiments/"
+    r"|ray get-auth-token|ray start --head|run lint|python tests/experiments/"
 )
 PAGES_WITH_A_RAY_HEAD = (ROOT / "README.md", ROOT / "docs/ray-cluster.md")
 SMALL_SWEEP = "capray sweep --policy etcd --durations 2s --nodes 3"
@@ -172,7 +173,7 @@ def adapt_to_this_machine(line: str, reader: Reader) -> str:
     if "--dashboard " in line:
         reader.use_own_ray_files()
     if "--address" in line:
-        line = line.replace("127.0.0.1:6379", reader.start_ray_head())
+        line = re.sub(r"(127\.0\.0\.1|HEAD):6379", reader.start_ray_head(), line)
     if "/opt/redis/bin" in line:
         line = line.replace("/opt/redis/bin", str(Path(shutil.which("redis-server")).parent))
     return line
