@@ -126,7 +126,9 @@ experiments' default scale, so **they can be too small for a conclusion.**
 {listed}
 ## Working with these results
 
-- Each directory's `manifest.json` has the command that wrote it, and its whole digest.
+- Each directory's `manifest.json` has the command that last wrote it, and its whole digest.
+- The first seed of `cap-tradeoff-full` ran with a Ray actor for each node, and the others in Ray
+  tasks. [Its page](cap-tradeoff-full/README.md) has both commands.
 - `capray report results/NAME` writes the full interactive report of a result.
 - `capray reproduce results/NAME` reruns every simulated trial and checks that all values are
   identical.
