@@ -26,9 +26,10 @@ from capray.replica.validation import describe_accepted_values
 
 def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
     """Describe each setting of a policy as a dict of `setting`, `default`, `accepts` and
-    `meaning`.
+    `meaning`. If the seed selects a setting, `by_seed` is True, and `default` is that of a story.
     """
     rows, lines, defaults = [], _meanings(policy.Settings), policy.Settings()
+    drawn = defaults.left_to_chance(0, 5)  # The names do not depend on the seed.
     for field in expanded_fields(policy.Settings):
         name, default, kind = field.name, getattr(defaults, field.name), field.type
         described: Sequence[Any] = ()
@@ -48,7 +49,8 @@ def settings_table(policy: type[Replica]) -> list[dict[str, Any]]:
             if isinstance(annotation, msgspec.Meta)
         ]
         meaning = next(filter(None, descriptions), lines.get(name, ""))
-        rows.append({"setting": name, "default": default, "accepts": accepts, "meaning": meaning})
+        row = {"setting": name, "default": default, "accepts": accepts, "meaning": meaning}
+        rows.append(row | {"by_seed": field.name in drawn})
     return rows
 
 
@@ -98,9 +100,10 @@ def show(name: str, policy: type[Replica]) -> None:
     if not rows:
         print("    (no settings)")
     for row in rows:
-        print_wrapped(
-            f"    {row['setting']} = {format_default(row['default'])}   ({row['accepts']})"
+        value = (
+            "is selected by the seed" if row["by_seed"] else f"= {format_default(row['default'])}"
         )
+        print_wrapped(f"    {row['setting']} {value}   ({row['accepts']})")
         if text := meaning(row):
             print_wrapped(f"        {text}")
     print()

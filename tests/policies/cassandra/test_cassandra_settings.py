@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from support.contention import contended
 
-from capray.commands.policies import settings_table
+from capray.commands.policies import settings_table, show_policies
 from capray.errors import InputWarning
 from capray.measures.measure import measure
 from capray.policies.cassandra.replica import Cassandra
@@ -167,3 +167,9 @@ def test_a_data_centre_too_small_for_local_quorum_produces_a_warning() -> None:
     (note,) = settings.cluster_notes(5)
     assert "1 in the smallest of 3 data centres" in note and "LOCAL_QUORUM fail" in note
     assert len(Cassandra.placement("k0", 5, settings)) == 5 and not [*settings.cluster_notes(6)]
+
+
+def test_the_list_of_settings_gives_no_fixed_default_for_the_ring(capsys):
+    show_policies("cassandra", as_json=False)
+    text = capsys.readouterr().out
+    assert "token_seed is selected by the seed" in text and "replication_factor = 3" in text
