@@ -172,4 +172,4 @@ def test_a_data_centre_too_small_for_local_quorum_produces_a_warning() -> None:
 def test_the_list_of_settings_gives_no_fixed_default_for_the_ring(capsys):
     show_policies("cassandra", as_json=False)
     text = capsys.readouterr().out
-    assert "token_seed is selected by the seed" in text and "replication_factor = 3" in text
+    assert "token_seed is selected by the seed" in text and "hinted_handoff = true" in text
