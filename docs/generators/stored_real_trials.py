@@ -27,9 +27,11 @@ AS_MEASURED_LABELS = (
     "cassandra ONE, RF n",
     "cassandra QUORUM, RF n",
     "etcd",
+    "kafka, all confirm",
     "kafka, leader confirms",
     "zookeeper, leader in minority",
 )
+SINGLE_TOKEN_LABEL = "cassandra QUORUM, RF 3"  # Its real ring had only one token for each node.
 SMALL_REAL = ROOT / "results/real/quick-start-3"
 CASSANDRA_REAL = ROOT / "results/real/quick-start-cassandra"
 LARGE_REAL = ROOT / "results/real/quick-start-21"
@@ -79,6 +81,8 @@ def compare_readme_rows() -> dict[str, RealRow]:
             scenario = scenario_of_row(real.manifest(), row)
             metrics = compare_with_simulation(row, simulated[row["scenario"]], scenario, COLUMNS)
             compared[row["label"]] = RealRow(row, {metric.column: metric for metric in metrics})
+    left_out = {row["label"] for row in real.rows()} - compared.keys() - {SINGLE_TOKEN_LABEL}
+    assert not left_out, f"Add {left_out} to AS_MEASURED_LABELS, and run the target seeds."
     return compared
 
 
