@@ -333,17 +333,8 @@ def plot_curves(
         raise invalid_value("overlay", overlay, "True or False")
     if isinstance(results, Iterator):
         results = list(results)
-    curves = load_curves(
-        results,
-        metrics,
-        labels,
-        "" if real is None else REAL_TITLE,
-        overlay,
-        x,
-        by,
-        where,
-        statistic,
-    )
+    default_title = "" if real is None else REAL_TITLE
+    curves = load_curves(results, metrics, labels, default_title, overlay, x, by, where, statistic)
     if real is not None:
         curves = _with_real_trials(curves, real)
     names = curves.configuration_names

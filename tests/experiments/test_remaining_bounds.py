@@ -19,7 +19,6 @@ BOUND = re.compile(
     r"|never ended|beyond the trial|may have|unknown|not (?:be fully checked|be ruled out|rule)"
 )
 
-NO_OUTAGE = "No write failed, and a finite request rate cannot prove that an outage is zero."
 NO_REPAIR = "Without hints or anti-entropy, nothing repairs a key unless a read does."
 MEASURED = "The trial ends when the real run did, before Kafka moves its leaders back."
 KAFKA_LOG = "Kafka's logs are not checked for linearizability, however long a trial lasts."
@@ -27,7 +26,6 @@ KAFKA_LOG = "Kafka's logs are not checked for linearizability, however long a tr
 REASONS = {
     ("cassandra_repair", "beyond the trial"): NO_REPAIR,
     ("kafka_cuts", "at least"): MEASURED,
-    ("planned_restarts", "or less"): NO_OUTAGE,
     ("main-experiment", "not be fully checked"): KAFKA_LOG,
 }
 
@@ -52,7 +50,8 @@ def test_the_words_and_marks_of_bounds_are_recognized(text, bounds):
     assert find_bounds([text]) == bounds
 
 
-@pytest.mark.parametrize("script", STORED_ANSWERS)
+# pbs_staleness.py stores no trials, and has only a digest of its probabilities.
+@pytest.mark.parametrize("script", sorted(STORED_ANSWERS.keys() - {"pbs_staleness"}))
 def test_a_scripts_stored_answer_has_only_the_listed_bounds(script):
     stored = STORED_ANSWERS[script]
     assert find_bounds(stored["answer"] + stored["table"]) == listed_bounds(script)

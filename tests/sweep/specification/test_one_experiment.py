@@ -9,7 +9,6 @@ from support.command_line import run_cli
 import capray
 from capray.policies import POLICIES, load
 from capray.sweep.grid import build_trial_scenario, points, sweep_to_dict
-from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 
 pytestmark = pytest.mark.filterwarnings("ignore::capray.errors.InputWarning")
 
@@ -79,9 +78,8 @@ def test_every_way_shows_that_hints_shorten_the_convergence_of_cassandra(ask):
         assert 2 * fast["convergence_us"] < slow["convergence_us"]
 
 
-def test_a_variant_without_a_shape_meant_the_majority_under_earlier_defaults():
-    sweep = capray.Sweep(
-        variants=["etcd", capray.Variant(policy="redis")], nodes=[3], durations=["5s"]
-    )
-    former = sweep_from_manifest({"defaults_revision": 1, "spec": sweep_to_dict(sweep)})
-    assert [it.variant.shape for it in points(former)] == ["leader-minority", "majority"]
+def test_a_stored_sweep_states_its_shapes_so_that_no_later_default_changes_them():
+    variants = ["etcd", capray.Variant(policy="redis"), capray.Variant(policy="cassandra")]
+    spec = sweep_to_dict(capray.Sweep(variants=variants, nodes=[3], durations=["5s"]))
+    shapes = [it["shape"] for it in spec["variants"]]
+    assert shapes == ["leader-minority", "leader-minority", "majority"]

@@ -69,7 +69,7 @@ def state_defaults_of_manifest(
 
 
 def _with_defaults_of_policy(variant: Variant, sweep: Sweep, revision: int) -> Variant:
-    """Return a configuration with the settings, client libraries and partition that it had by default."""
+    """Return a configuration with the settings and client libraries that it had by default."""
     grids = [it for it in sweep.grids if not it.labels or variant.label in it.labels]
     given = sweep.base | next((it.base for it in grids), {}) | variant.base
     own = {"policy": variant.policy, "settings": variant.settings}
@@ -81,8 +81,7 @@ def _with_defaults_of_policy(variant: Variant, sweep: Sweep, revision: int) -> V
     base = variant.base
     if list(stated.get("clients", ())) != list(given.get("clients", ())):
         base = {**base, "clients": stated["clients"]}
-    shape = variant.shape or ("majority" if revision < 2 else "")
-    return replace(variant, settings=stated["settings"], base=base, shape=shape)
+    return replace(variant, settings=stated["settings"], base=base)
 
 
 def _without_extended_tables(sweep: Sweep) -> Sweep:
