@@ -80,6 +80,8 @@ def rerun_real_points() -> None:
     sweep = sweep_from_manifest(Results(REAL).manifest())
     variants = [it for it in sweep.variants if it.label in AS_MEASURED_LABELS]
     sweep = replace(sweep, variants=tuple(variants), grids=sweep.grids[:1], seeds=16)
+    # The count of lost writes is exact only in a trial that runs until the cluster has settled.
+    sweep = replace(sweep, until_settled=True)
     run_sweep(sweep, AS_MEASURED, engine="local", fresh=True, command="docs/generate.py seeds")
     subprocess.run(["gzip", "-9nf", AS_MEASURED / "trials.jsonl"], check=True)
 

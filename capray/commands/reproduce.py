@@ -37,10 +37,11 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
+from capray.sweep.running.trial_rows import rerun_row, select_rows_of_second_spellings
 from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest, engine_of_stored_trials
-from capray.sweep.storage.rows import LazyRows, digest
+from capray.sweep.storage.rows import LazyRows, digest, sort_rows_by_key
 from capray.sweep.storage.stored_scenarios import sweep_from_manifest
 from capray.sweep.study_framework.installed_definitions import use_installed_definitions
 from capray.sweep.validity.matching import (
@@ -336,7 +337,9 @@ def rerun(
         if is_retired(manifest):
             sweep = replace(sweep, study="")
         with _run_in_temporary_directory(sweep, where) as rows:
-            yield rows
+            second = select_rows_of_second_spellings(sweep, Results(directory).ordered())
+            repeated = [rerun_row(sweep, row) for row in second]
+            yield sort_rows_by_key([*rows, *repeated]) if repeated else rows
 
 
 @contextmanager

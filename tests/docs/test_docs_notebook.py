@@ -25,19 +25,18 @@ own = capray.Sweep(
     seeds=1,
     at="1s",
     after="1s",
-    base={{"cut_mode": "drop"}},
+    base={"cut_mode": "drop"},
 )
-own_results = capray.run_sweep(own, "results/own", engine="local", fresh={fresh})
+own_results = capray.run_sweep(own, "results/own", engine="local")
 print(own_results.to_pandas()["availability_during_minority"][0])
 print(capray.Cluster(CP, nodes=3).partition("0|1,2").write(0, "x", 1).type)
 """
 # The cells that follow the guide, by name.
 OWN_CELLS = {
     "stores": STORES,
-    "first sweep": SWEEP.format(fresh=False),
+    "first sweep": SWEEP,
     "edit": STORES.replace("== majority(self.nodes)", "== 1"),
-    "refused sweep": SWEEP.format(fresh=False),
-    "second sweep": SWEEP.format(fresh=True),
+    "second sweep": SWEEP,
     "table": "own_results",
     "picture": "capray.plot_curves(own_results)",
     "show": "capray.plot_curves(own_results).show()",
@@ -68,7 +67,6 @@ def cells(tmp_path_factory):
         name: new_code_cell(text)
         for name, text in (*enumerate(map(cell_of, blocks)), *OWN_CELLS.items())
     }
-    cells["refused sweep"].metadata["tags"] = ["raises-exception"]
     folder = tmp_path_factory.mktemp("notebook")
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
@@ -91,11 +89,10 @@ def test_the_notebook_prints_what_the_guide_shows(cells):
     assert any("1 passed" in text for text in texts)
 
 
-def test_an_edited_policy_is_refused_at_first_and_runs_with_fresh(cells):
+def test_an_edited_policy_runs_again(cells):
     assert printed(cells["first sweep"]).split() == ["0.0", "info"]
-    [error] = [it.evalue for it in cells["refused sweep"].outputs if it.output_type == "error"]
-    assert error.index("changed") < error.index("fresh=True")
-    assert "--" not in error
+    notes = "".join(it.text for it in cells["second sweep"].outputs if it.get("name") == "stderr")
+    assert "changed" in notes and "--no-run" not in notes
     assert printed(cells["second sweep"]).split() == ["1.0", "ok"]
 
 

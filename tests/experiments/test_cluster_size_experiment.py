@@ -147,9 +147,10 @@ def test_the_closed_form_is_a_dotted_line_in_each_of_cassandras_panels():
 
 def test_the_main_lines_of_the_sql_databases_are_flat_without_a_zone():
     curves = size_curves(Results(REAL.path.parents[1] / "cluster-size"))
+    labels = {line.name: line.label for line in curves.series}
     for majority, _ in curves.panels[:2]:
         main, every_host = (
-            [point.estimate.mean for point in majority.points[SCRIPT["ZONE"] + suffix]]
+            [point.estimate.mean for point in majority.points[labels[SCRIPT["ZONE"] + suffix]]]
             for suffix in ("", SCRIPT["ALL_HOSTS"])
         )
         assert max(main) - min(main) < 0.08 and every_host[-1] < 0.05 < main[-1]

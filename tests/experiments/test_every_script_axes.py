@@ -125,7 +125,7 @@ def test_policy_selects_by_policy_and_by_label(name, plan):
     last = points(stock)[-1]
     policy = last.variant.policy
     sweep, _ = plan("policy", policy)
-    assert {scenario.policy for scenario in scenarios_of(sweep)} == {policy}
+    assert {point.variant.policy for point in points(sweep)} == {policy}
     if name == "differential":  # Its labels are numbered schedules, which share one directory.
         return
     sweep, directory = plan("policy", last.line)

@@ -29,7 +29,7 @@ def name_of(result):
 @pytest.mark.parametrize("result", [it for it in STORED if not it.has_own_figure], ids=name_of)
 def test_the_curves_of_a_stored_sweep_convert_to_plotly(result):
     results = capray.Results(result.path)
-    own = {"metrics": _definitions(result).get("METRICS", ())}
+    own = {"metrics": list(_definitions(result).get("METRICS", ()))}
     choices = [own | BY_SIZE]
     if IS_FULL:
         choices += [{}, own, BY_SIZE, own | {"x": "nodes", "by": "duration"}]

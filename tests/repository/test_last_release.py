@@ -46,6 +46,11 @@ PAGES = {
     "docs/histories.md": [],
     "docs/own-policy.md": [],
     "docs/python.md": [
+        # The page runs its test before it adds a metric to these results.
+        (
+            "-c",
+            "import capray, zones; capray.run_sweep(zones.SWEEP, 'results/mine', 'local', fresh=True)",
+        ),
         ("-m", "pytest", "test_zones.py"),
         ("staleness.py", *SMALL),
         ("-m", "capray", "experiment", "mine.py", "--engine=local", "--seeds=1"),
@@ -119,7 +124,7 @@ def test_every_documented_name_exists_or_has_an_upgrade_step(release):
         Shown("attribute", "gone", "capray.Sweep"),
         Shown("parameter", "gone", "capray.simulate"),
         Shown("option", "--gone", "run"),
-        Shown("option", "--out", "gone"),
+        Shown("option", "--address", "gone"),
     ],
 )
 def test_a_missing_name_is_noticed(shown):

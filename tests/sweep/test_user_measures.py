@@ -79,7 +79,7 @@ def test_a_custom_metrics_source_is_saved_with_the_results_for_reproduction(mine
     assert "run `PYTHONPATH=a/sources capray reproduce a`" in said
     status, said = run_in_folder(mine, "sweep", "sweep.toml", "--engine", "local", "--out", "a")
     assert status == 0
-    assert "Only their custom metrics differ" in " ".join(said.split())
+    assert "because mine.py has changed" in said and "capray compare a/earlier/" in said
 
 
 long = pytest.mark.skipif(

@@ -152,4 +152,4 @@ for _ in range(2):
     again = subprocess.run(
         [sys.executable, "script.py"], cwd=tmp_path, capture_output=True, check=False
     )
-    assert b"may have changed with helper.py" in again.stderr
+    assert b"because helper.py has changed" in again.stderr

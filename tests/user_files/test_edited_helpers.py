@@ -93,7 +93,8 @@ def test_a_sweep_refuses_or_gives_the_new_result_after_an_edit(tmp_path, way, pl
     assert (first, unchanged) == ("1.0", "1.0")
     assert edited in ("refused", "0.0")
     stored = [it.read_text().strip() for it in (tmp_path / "out/sources").rglob("*.py")]
-    assert ("MOST = 9" in stored) == (way == "import-path")
+    copy = "MOST = 9" if edited == "refused" else "MOST = 3"
+    assert [it for it in stored if it.startswith("MOST")] == [copy] * (way == "import-path")
 
 
 @pytest.fixture

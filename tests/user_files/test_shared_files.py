@@ -274,7 +274,7 @@ def test_formatting_docstrings_and_line_endings_are_no_change(project, run_in_fo
     write_metric(f"1 * {READS_LIMIT}")
     shutil.copy("mine.py", "out/sources")  # An edited copy proves nothing.
     sweep(3)
-    assert "may have changed with mine.py" in capsys.readouterr().err
+    assert "because mine.py has changed" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -78,7 +78,7 @@ def test_results_of_code_defined_in_a_script_can_be_reproduced_elsewhere(tmp_pat
     assert done.returncode == 0, done.stderr
     (mine / "mine.py").write_text(SCRIPT.replace("return 0", "return 1"))
     again = python(mine, "mine.py")
-    assert "may have changed with this script" in again.stderr
+    assert "the code defined in this script has changed" in again.stderr
     (mine / "out").rename(colleague)
     assert (colleague / "sources" / "rules.py").exists()
     again = ("-m", "capray", "reproduce", "colleague", "--engine", "local")

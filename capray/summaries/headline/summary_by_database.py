@@ -81,7 +81,7 @@ GROUPS = LOST, TWO, ONE, BOTH = (  # What a configuration gave up at one point o
 )
 ELSEWHERE = "Inconsistent in other trials"
 UNCHECKED = "No anomaly found, linearizability unknown"
-UNPROMISED = "No anomaly found, linearizability not promised"
+UNPROMISED = "Linearizable here, but not promised"
 TOO_FEW = "Too few requests to judge"
 NO_RESULT = "Did not work even without a fault"
 GROUP_OF = {kind.group: kind.group.value.capitalize() for kind in Anomaly}

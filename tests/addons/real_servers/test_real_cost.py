@@ -76,7 +76,7 @@ def test_a_real_trial_lasts_until_its_simulations_converge(tmp_path, monkeypatch
 
 
 @pytest.mark.extended
-def test_real_trials_that_were_not_extended_still_resume(tmp_path, monkeypatch):
+def test_real_trials_resume_only_with_their_own_length(tmp_path, monkeypatch):
     servers = replace_sandbox(tmp_path, monkeypatch)
     parts = {
         "name": "old",
@@ -85,7 +85,9 @@ def test_real_trials_that_were_not_extended_still_resume(tmp_path, monkeypatch):
         "base": {"workload": {"rate": 1}},
     }
     capray.run_sweep(capray.Sweep(**parts, seeds=1, after="20s"), "real", engine="real")
-    capray.run_sweep(capray.Sweep(**parts, seeds=2), "real", engine="real")
+    with pytest.raises(capray.InputError, match="until_settled is false in the stored results"):
+        capray.run_sweep(capray.Sweep(**parts, seeds=2), "real", engine="real")
+    capray.run_sweep(capray.Sweep(**parts, seeds=2, after="20s"), "real", engine="real")
     assert [plan.seed for plan in servers.plans] == [0, 1]
 
 

@@ -83,7 +83,7 @@ def read_table(text: str) -> list[tuple[str, dict[str, str]]]:
             for scope in re.finditer(r"\(.*?\)", line):
                 [title] = [it for it in ends if ends[it] == scope.end()]
                 rows[-1][1][title] += f" {scope[0]}"
-        elif not re.search(r"(\d of \d\*?|n/a)( +\S|$)", line):
+        elif not re.search(r"(\d of \d\*?|n/a|not promised)( +\S|$)", line):
             heading += f" {line}"
         else:
             name = line.partition("  ")[0] if line[0] != " " else ""
@@ -119,8 +119,15 @@ def assert_shows_outage(cell: str, trials: list[dict[str, str]]) -> None:
     cell = cell.removesuffix(" (some keys)")
     if any(it["write_outage_censored"] == "true" for it in trials):
         assert cell.startswith((">", "n/a"))
-    else:
-        assert_shows_mean(cell.removeprefix("<="), [it["write_outage_us"] for it in trials])
+        return
+    # A gap of at most 2 s in which no write failed or waited is no outage.
+    outages = [
+        "0"
+        if it.get("outage_lower_bound_write_us") == "0" and int(it["write_outage_us"]) <= 2e6
+        else it["write_outage_us"]
+        for it in trials
+    ]
+    assert_shows_mean(cell.removeprefix("<=").replace("none", "0 s"), outages)
 
 
 def assert_shows_trials(cells: dict[str, str], trials: list[dict[str, str]], sides: list) -> None:
@@ -159,7 +166,10 @@ def assert_shows_trials(cells: dict[str, str], trials: list[dict[str, str]], sid
         if it["linearizable"] == "invalid" or all(float(it[name] or 0) for name in traffic)
     ]
     count = f"{verdicts.count('valid')} of {len(verdicts)}{'*' * (len(verdicts) < len(trials))}"
-    assert cells.pop("izable") == (count if verdicts else "n/a")
+    if (verdict := cells.pop("izable")) == "not promised":
+        assert verdicts == ["valid"] * len(trials)
+    else:
+        assert verdict == (count if verdicts else "n/a")
     if diverged := [it for it in trials if it["convergence_censored"] == "true"]:
         waited, scope = re.fullmatch(r">(.*s)(.*)", cells.pop("converge")).groups()
         assert_shows_mean(
@@ -182,7 +192,7 @@ def test_every_cell_and_every_split_of_a_random_sweep_is_right(seed: int, tmp_pa
     sweep = draw_sweep(random.Random(seed))
     results = capray.run_sweep(sweep, tmp_path, "local")
     text = summary_text(results.ordered(), results.manifest(), 80)
-    assert max(cell_len(it) for it in text.splitlines() if not it.startswith("capray run")) <= 80
+    assert not [it for it in text.splitlines() if cell_len(it) > 80 and "capray run" not in it]
     stored = list(csv.DictReader((tmp_path / "table.csv").read_text("utf-8").splitlines()))
     sides = {row["key"]: recorded_sides(results.manifest(), row) for row in results.rows()}
     [grid] = sweep.grids

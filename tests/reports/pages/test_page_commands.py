@@ -168,7 +168,7 @@ def embedded(section):
 
 def test_a_trial_that_cannot_be_rebuilt_has_no_command():
     row = {"label": "mine", "policy": "abd", "nodes": 3, "seed": 0}
-    manifest = {"kind": "recorded", "command": "capray import runs"}
+    manifest = {"kind": "recorded", "command": "capray import runs", "spec": {"runs": []}}
     assert embedded(trials_table([row], manifest, 1))["replay"]["words"] == [""]
 
 

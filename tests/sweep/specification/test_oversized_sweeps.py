@@ -121,4 +121,4 @@ def test_a_study_refuses_an_extreme_duration(
     code, _, error = run_cli(monkeypatch, capsys, *words)
     assert code == 2
     assert message in error
-    assert "--total-rate" not in error
+    assert ("--total-rate" in error) == (study == "mysql")  # Only that script has the option.

@@ -243,7 +243,7 @@ def test_an_answer_comes_first_and_hides_no_anomaly(monkeypatch, capsys):
 @pytest.mark.parametrize("name", ["answer", "table"])
 def test_a_wrong_return_value_is_reported_and_keeps_the_trials(name, monkeypatch, capsys):
     with pytest.raises(SystemExit, match="2"):
-        run_script(monkeypatch, **{name: lambda results: results.frame()})
+        run_script(monkeypatch, **{name: lambda results: results})
     assert f"mine.py: `{name}` " in capsys.readouterr().err
     assert capray.Results("results/mine").manifest()["trials"] == 3
 
@@ -277,13 +277,12 @@ def python(*words):
 
 @pytest.mark.extended
 def test_both_commands_run_a_copied_study_once_and_share_its_results():
-    source = scripts.scripts()["mysql"].read_text()
+    source = scripts.scripts()["zookeeper_minority"].read_text()
     Path("mine.py").write_text(source.replace("\nSTUDY = ", "\nprint('Loaded.')\nSTUDY = "))
     options = (
         "mine.py",
         "--scale=ci",
         "--seeds=1",
-        "--policy=Asynchronous",
         "--engine=local",
         "--out=out",
     )

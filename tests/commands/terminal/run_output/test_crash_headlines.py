@@ -39,7 +39,10 @@ def test_a_total_outage_is_not_called_consistent(run):
 @pytest.mark.extended
 def test_a_linearizable_trial_with_lost_writes_gives_the_reason(run):
     out = run("mongodb --set w=1 --fault isolate-leader=15s --rate 20 --keys 5")
-    assert "Linearizable yes, but only because no read exposed the lost writes" in out
+    assert (
+        "Linearizable no violation was seen, but only because no read exposed the lost writes"
+        in out
+    )
 
 
 def test_discarded_writes_have_a_line_of_their_own(run):
