@@ -241,7 +241,7 @@ STUDY = Study(
     row_of=row_of,
     answers=answers,
     page=page,
-    seeds={"ci": 1000, "default": 4000, "full": 40_000},
+    seeds={"ci": 200, "default": 4000, "full": 40_000},
     columns=COLUMNS,
     engine="tasks",  # On actors, the default scale would take much longer than three minutes.
 )

@@ -1,6 +1,7 @@
 """Print the summary of a sweep, which is a table with one row for each point."""
 
 import sys
+import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
@@ -21,6 +22,8 @@ from capray.summaries.points.declared_facts import find_named_columns, has_group
 from capray.summaries.sweep_summary.point_table import PointCell, PointColumn, PointTable
 from capray.summaries.sweep_summary.summary import SweepSummary, summarize_sweep
 from capray.sweep.storage.manifest import Manifest
+
+WRAPPED_WIDTH = 34  # The width of a column of words that leaves too little room for the values.
 
 
 def print_sweep_summary(
@@ -86,7 +89,18 @@ def _widths(part: Sequence[PointColumn], with_ranges: bool) -> list[int]:
                 text for it in column.cells for text in (it.text, _text_below(it, with_ranges))
             ]
             widths.append(max(map(len, texts)))
+        # A shared heading needs room above its columns.
+        widths[-len(span)] += max(0, len(span[0].above) - sum(widths[-len(span) :]) - len(span) + 1)
     return widths
+
+
+def _wrap_cells(column: PointColumn) -> PointColumn:
+    """Return a column of words in which each long cell continues in the line below it."""
+    cells = []
+    for cell in column.cells:
+        first, *rest = textwrap.wrap(cell.text, WRAPPED_WIDTH) or [""]
+        cells.append(cell._replace(text=first, scope=" ".join(rest)))
+    return column._replace(cells=cells)
 
 
 def _fit_columns(table: PointTable, width: int, with_ranges: bool) -> list[list[PointColumn]]:
@@ -100,11 +114,14 @@ def _fit_columns(table: PointTable, width: int, with_ranges: bool) -> list[list[
     spans = _spans(column for column in table.results if with_ranges or not column.is_optional)
     if len(spans) == 1:  # The values of an axis share one heading.
         spans = [[column] for column in spans[0]]
+    axes = table.axes
+    if not all(fits([*axes, *span], 1) for span in spans):
+        axes = [_wrap_cells(column) if column.is_text else column for column in axes]
     first, *others = spans
-    parts = [[*table.axes, *first]]
+    parts = [[*axes, *first]]
     for span in others:
         if not fits(parts[-1] + span, 1):
-            parts.append([*table.axes])
+            parts.append([*axes])
         parts[-1] += span
     return parts
 

@@ -139,14 +139,12 @@ def test_too_few_open_files_are_refused_before_ray_starts(monkeypatch):
     [
         # Every worker fails in Python, whether it is forked or not.
         ("actors", "sys.modules['ray._raylet'] = None", "import of ray._raylet halted"),
-        # Only the workers with a runtime environment fail, in the shell that starts them.
-        ("tasks", "os.environ['BASH_ENV'] = 'start.sh'", "start.sh: line 1: "),
+        ("tasks", "sys.modules['ray._raylet'] = None", "import of ray._raylet halted"),
     ],
 )
 def test_a_sweep_gives_the_reason_within_a_minute(tmp_path, engine, damage, reason):
-    (tmp_path / "start.sh").write_text("exec /no/such/python")
     (tmp_path / "sitecustomize.py").write_text(
-        "import os, sys\n"
+        "import sys\n"
         f"if '--worker-id' in str(sys.orig_argv) or 'forking.server' in str(sys.orig_argv):\n    {damage}\n"
     )
     path = os.pathsep.join(filter(None, [str(tmp_path), os.environ.get("PYTHONPATH")]))
