@@ -29,7 +29,7 @@ ends without a leader after 60 s or after 2,500 times the largest timeout. If no
 first 30 elections finishes, no more are run, and only `unfinished` is reported. This happens with
 150-150 ms, where the servers always become candidates together.
 
-With `--splits`, the study also measures the fraction of split votes with equal logs and a constant
+With `--splits` or `--scale ci`, it also measures the fraction of split votes with equal logs and a constant
 latency, and compares it with the closed form in section 9.2 of Ongaro's thesis.
 
 To adapt a copy, edit the constants at its top. Only the scenario above is compared with the paper.
@@ -112,7 +112,8 @@ def requested_timeout_ranges(given: Namespace) -> list[str]:
 
 def requested_latency_ratios(given: Namespace) -> list[float]:
     """Return the requested ratios of latency to timeout range for `--splits`, without duplicates."""
-    return list(dict.fromkeys(SPLITS if given.splits == [] else given.splits or ()))
+    wants_usual = given.splits == [] or (given.splits is None and given.scale == "ci")
+    return list(dict.fromkeys(SPLITS if wants_usual else given.splits or ()))
 
 
 def parse_milliseconds(text: str) -> float:

@@ -32,7 +32,10 @@ CASES = dict.fromkeys(list_outputs(), DOUBTS) if os.environ.get("CAPRAY_FULL") e
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("output", CASES)
 def test_a_doubt_changes_every_phrase_that_shows_its_value(output):
-    faults = find_faults(run_output(output, states_for(CASES[output])))
+    # Only stored results can lack an upper bound, and `capray run` reads none.
+    is_run = output.startswith(("run", "require"))
+    doubts = [it for it in CASES[output] if not (is_run and it == "no upper bound")]
+    faults = find_faults(run_output(output, states_for(doubts)))
     assert list(map(str, faults)) == []
 
 

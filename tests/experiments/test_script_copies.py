@@ -46,8 +46,6 @@ WITHOUT_RESULT = [name for name in SIMULATED if name not in STORED_RESULTS]
 STORED_ANSWERS = Path(__file__).with_name("stored_answers.json")
 HOW_TO_STORE = "if that is meant, run `python tests/experiments/test_script_copies.py {}`"
 SMALL_RUN = ["--scale=ci", "--seeds=1", "--engine=local", "--json"]
-# The options with which a stored result was computed, apart from its scale.
-STORED_OPTIONS = {"raft_elections": ["--trials", "200", "--splits"]}
 # For each script, the options that select few trials, a constant before and after its edit, and
 # the words in which the comparison names the change.
 EDITS = {
@@ -171,7 +169,7 @@ def run_original_on_trials_of_copy(name, folder):
 @pytest.mark.parametrize("name", STORED_RESULTS)
 def test_a_copy_gives_the_stored_result(name, tmp_path):
     copy_script(name, tmp_path)
-    options = ["--scale=ci", f"--engine={ENGINE}", *STORED_OPTIONS.get(name, ())]
+    options = ["--scale=ci", f"--engine={ENGINE}"]
     python(tmp_path, "mine.py", *options, "--out=out")
     stored = STORED_RESULTS[name]
     assert digest(tmp_path / "out") == digest(stored), (

@@ -230,7 +230,7 @@ def test_the_tooltip_of_overlapping_markers_has_the_value_of_each(results):
 
 
 def test_every_point_lists_its_trials_with_the_plotted_metric(report):
-    assert report.js(UNSELECTABLE) == [54, []]
+    assert report.js(UNSELECTABLE) == [72, []]
 
 
 def test_the_details_belong_to_a_listed_trial(report):

@@ -47,11 +47,17 @@ def test_the_report_has_a_figure(name, copy_of):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("name", ["0.1.0-policy-path", "0.11.0-library-path"])
-def test_a_scenario_with_the_old_path_of_a_class_is_reproduced(name, monkeypatch, capsys):
-    status, out, _ = run_cli(monkeypatch, capsys, "reproduce", OLD_RESULTS / name, "--engine=local")
-    assert status == 0
-    assert "all 2 trials were reproduced" in out
+@pytest.mark.parametrize(
+    ("name", "corrected"),
+    [("0.1.0-policy-path", set()), ("0.11.0-library-path", {"outage_lower_bound_read_us"})],
+)
+def test_a_scenario_with_the_old_path_of_a_class_is_reproduced(
+    name, corrected, monkeypatch, capsys
+):
+    words = "reproduce", OLD_RESULTS / name, "--engine=local", "--json"
+    status, out, _ = run_cli(monkeypatch, capsys, *words)
+    assert status == bool(corrected)
+    assert {it["column"] for it in json.loads(out)["differences"]} == corrected
 
 
 @pytest.mark.parametrize(

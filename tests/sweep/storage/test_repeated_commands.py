@@ -11,7 +11,7 @@ from capray import Results
 from capray.sweep.running import trial_rows
 from capray.sweep.storage import import_runs
 
-RUN = ("run", "abd", "--nodes=3", "--for=1s", "--engine=local", "--out=out")
+RUN = ("run", "abd", "--nodes=3", "--engine=local", "--out=out")
 IMPORT = ("import", "runs.toml", "--out=out")
 
 

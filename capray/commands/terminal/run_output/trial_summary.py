@@ -239,9 +239,8 @@ def format_whole_trial_rows(measurement: Measurement) -> Iterator[tuple[str, str
 
 def _format_reading(measurement: Measurement, name: str) -> str:
     reading, value = read(measurement, name), measurement.get(name)
-    if reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE) or (
-        value is None and not reading.never_ended
-    ):
+    is_plain = reading.kind in (Kind.EXACT, Kind.NOT_APPLICABLE) and not reading.is_no_outage
+    if is_plain or (value is None and not reading.never_ended):
         return format_measure_value(name, value)
     return word(reading, partial(format_measure_value, name), IN_SENTENCE)
 

@@ -288,7 +288,7 @@ def test_both_commands_run_a_copied_study_once_and_share_its_results():
     )
     output = python(*options)
     assert output.count("Loaded.") == 1
-    assert Path("out/sources/mine.py").exists()
+    assert Path("out/sources/capray_main.py").exists()
     Path("out/plot.html").unlink()
     assert python("-m", "capray", "experiment", *options) == output
     assert Path("out/plot.html").exists()
