@@ -15,7 +15,7 @@ pytestmark = pytest.mark.extended
 FIGURES = (
     "curves.html",
     "convergence.svg",
-    "results/mine/plot.html",
+    "results/mine/earlier/*/plot.html",  # The page adds a metric after it has saved this plot.
     "over_time.html",
     "trial.html",
 )
@@ -29,7 +29,7 @@ def test_the_python_tutorial_runs_and_is_reproduced(tmp_path):
     selected = ["availability_during", "lost_writes", "lost_writes_is_bound"]
     assert list(variables["frame"].columns[-3:]) == selected
     assert len(variables["frame"]) == 12
-    assert all((tmp_path / name).exists() for name in FIGURES)
+    assert all(any(tmp_path.glob(name)) for name in FIGURES)
     assert "equal" in outputs["output: reproduction"]
     storms = capray.Results(tmp_path / "results/storms")
     assert storms.manifest()["digest"] in outputs["output: reproduction"]

@@ -290,7 +290,9 @@ def test_both_commands_run_a_copied_study_once_and_share_its_results():
     assert output.count("Loaded.") == 1
     assert Path("out/sources/capray_main.py").exists()
     Path("out/plot.html").unlink()
-    assert python("-m", "capray", "experiment", *options) == output
+    answer, _, _ = output.partition("6 trials ran")
+    again = python("-m", "capray", "experiment", *options)
+    assert again.startswith(f"{answer}Trials reused from an earlier run: 6 of 6.")
     assert Path("out/plot.html").exists()
     python("-m", "capray", "reproduce", "out")
 
