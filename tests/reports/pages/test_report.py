@@ -632,11 +632,11 @@ def test_the_report_initially_shows_the_curves_bars_and_timeline_in_order(
 
 
 def test_the_menu_chooses_the_metric_of_the_further_curves(opened: Browser) -> None:
-    assert "Timeouts during the partition" not in show_further_metrics(opened)
+    assert "Conflicting pairs of writes" not in show_further_metrics(opened)
     opened.js(
-        "const menu = document.getElementById('metric'); menu.value = 'Timeouts during the partition'; menu.onchange()"
+        "const menu = document.getElementById('metric'); menu.value = 'Conflicting pairs of writes'; menu.onchange()"
     )
-    assert "Timeouts during the partition" in opened.js(METRIC_CURVES)
+    assert "Conflicting pairs of writes" in opened.js(METRIC_CURVES)
     assert opened.errors() == []
 
 
