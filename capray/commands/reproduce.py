@@ -37,12 +37,15 @@ from capray.sweep.results import Results
 from capray.sweep.run import run_sweep
 from capray.sweep.running.stored_sweep import build_sweep_manifest
 from capray.sweep.running.trial_replay import scenario_of_row
-from capray.sweep.running.trial_rows import rerun_row, select_rows_of_second_spellings
+from capray.sweep.running.trial_rows import rerun_row
 from capray.sweep.specification.study_registry import is_retired
 from capray.sweep.storage.digest_check import digest_of_file
 from capray.sweep.storage.manifest import Manifest, engine_of_stored_trials
 from capray.sweep.storage.rows import LazyRows, digest, sort_rows_by_key
-from capray.sweep.storage.stored_scenarios import sweep_from_manifest
+from capray.sweep.storage.stored_scenarios import (
+    select_rows_of_second_spellings,
+    sweep_from_manifest,
+)
 from capray.sweep.study_framework.installed_definitions import use_installed_definitions
 from capray.sweep.validity.matching import (
     describe_spec_change,

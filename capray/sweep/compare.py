@@ -491,10 +491,7 @@ def compare_loaded_results(
         never_in_both=_list_metrics_never_in_both_tables(matched, wanted),
         only_seeds_differ=only_seeds_differ,
         inexact_matches=_describe_inexact_matches(a, b, pairs),
-        overview=[
-            *trials.describe(is_paired),
-            *describe_code_differences(*manifests),
-        ],
+        overview=[*trials.describe(is_paired), *describe_code_differences(*manifests)],
         pairs_agree=is_paired and bool(trials.total) and not trials.differing,
         has_unjudged_metric=bool(unjudged),
     )

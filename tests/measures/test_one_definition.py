@@ -128,6 +128,7 @@ def test_the_summary_choose_and_why_use_the_column_of_a_name(policy):
     for column in {*names.values()} & {*LINES}:
         is_unknown = read(row, column).kind is Kind.UNKNOWN
         text = "unknown" if is_unknown else format_measure_value(column, row[column])
+        text = "none" if read(row, column).is_no_outage else text
         assert text in printed.get(LINES[column], text)
     lines = dict(list_key_metrics(summarize_trial(record), record, row))
     if "Write outage" in lines or row["write_outage"] > 3_000_000:

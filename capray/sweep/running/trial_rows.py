@@ -1,6 +1,6 @@
 """Compute the result row of a sweep's trial from the trial's scenario and record."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 import msgspec
 
@@ -97,17 +97,6 @@ def point_of_row(sweep: Sweep, row: Row) -> Point:
     """Return the point of `sweep` that a stored row belongs to."""
     stored = points(sweep, every_spelling=True)
     return next(point for point in stored if trial_key(point, row["seed"]) == row["key"])
-
-
-def select_rows_of_second_spellings(sweep: Sweep, rows: Iterable[Row]) -> list[Row]:
-    """Return the rows that version 0.11.0 stored for a second spelling of a point's duration."""
-    every, distinct = (
-        {(point.variant.label, point.nodes, point.duration) for point in points(sweep, spelled)}
-        for spelled in (True, False)
-    )
-    if not (second := every - distinct):
-        return []
-    return [row for row in rows if (row["label"], row["nodes"], row["duration"]) in second]
 
 
 def rerun_row(sweep: Sweep, row: Row) -> Row:

@@ -4,13 +4,14 @@ The results are ordinary objects of this version. Each states the values whose d
 since its trials ran, so no caller needs to know which release stored it.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from typing import Any
 
 from msgspec.structs import replace
 
 from capray.common.bare_durations import collect_bare_durations
+from capray.common.plain_data import Row
 from capray.scenario.former_defaults import state_former_defaults
 from capray.sweep.grid import Sweep, build_scenario_dict, points, sweep_from_stored_spec
 from capray.sweep.storage.manifest import Manifest
@@ -48,6 +49,17 @@ def variant_display_names(manifest: Manifest, nodes: int) -> dict[str, str]:
         return {}
     variants = [point.variant for point in points(sweep_from_manifest(manifest))]
     return {variant.label: variant.name_at(nodes) for variant in variants}
+
+
+def select_rows_of_second_spellings(sweep: Sweep, rows: Iterable[Row]) -> list[Row]:
+    """Return the rows that version 0.11.0 stored for a second spelling of a point's duration."""
+    every, distinct = (
+        {(point.variant.label, point.nodes, point.duration) for point in points(sweep, spelled)}
+        for spelled in (True, False)
+    )
+    if not (second := every - distinct):
+        return []
+    return [row for row in rows if (row["label"], row["nodes"], row["duration"]) in second]
 
 
 def stored_scenario(manifest: Manifest) -> dict[str, Any]:

@@ -152,7 +152,7 @@ def test_the_stored_headline_matches_an_independent_computation():
     schedules = [it for it in newest_schedules() if not it["is_repeated"]]
     changed = {it["policy"] for it in schedules if it["seal"] != combine_digests(it["digests"])}
     outages = [it["values"]["write_outage_us"] for it in schedules if it["policy"] not in changed]
-    outages = [it for it in outages if it["real"] >= 2e6]
+    outages = [it for it in outages if it["real_reading"].get("least", it["real"]) >= 2e6]
 
     def ends(value, reading):
         most = reading.get("most", value)
