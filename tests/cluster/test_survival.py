@@ -302,7 +302,9 @@ def run_sweep_with_kills(
     machines: Machines, directory: Path, placement: str, kills: dict[str, int]
 ) -> None:
     """Resume the sweep in `directory` until it ends, and count each disturbance in `kills`."""
-    options = f"--address {machines.cluster.address} --fleets 2 --in-flight 8 --json"
+    options = (
+        f"--engine actors --address {machines.cluster.address} --fleets 2 --in-flight 8 --json"
+    )
     arguments = [sys.executable, "-m", "capray", "sweep", "survival.toml", *options.split()]
     killer, dice = Killer(machines, directory, 0, 0), random.Random(directory.name)
     log_path = directory.parent / "log"
