@@ -311,7 +311,7 @@ PREMISES = (
         options=lambda draft: {"voters": draft.setting("voters") or draft.nodes},
     ),
     reads_premise("read_mode", "local or sync", "whether your clients call sync() before a read"),
-    release_premise("ZooKeeper 3.8", "the reply to `srvr` on the client port"),
+    release_premise("ZooKeeper 3.10", "the reply to `srvr` on the client port"),
 )
 FORMAT = ConfigFormat(
     names=r"zookeeper|^zoo[\w.-]*\.cfg",
