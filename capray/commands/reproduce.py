@@ -2,10 +2,9 @@
 rows.
 
 The results are reproduced if the stored rows match their digest, and every stored value is identical,
-apart from the last digits of custom metrics. A metric that capray has gained
-since does not count. The trials run in a temporary directory, so the stored
-results are not modified. The option `--check` of a sweep does the same, after it has checked that
-the sweep describes the stored trials.
+apart from the last digits of custom metrics. A metric that capray has gained since does not count.
+The trials run in a temporary directory, so the stored results are not modified. The option `--check`
+of a sweep does the same, after it has checked that the sweep describes the stored trials.
 """
 
 from __future__ import annotations
@@ -110,7 +109,7 @@ def check_stored_sweep(
     check_answer = partial(_check_answer, directory, compute_answer)
     # The keys and hashes in the rows depend on the stored spelling of the trials.
     spelled = replace(sweep_from_manifest(manifest), files=sweep.files)
-    with _run_in_temporary_directory(spelled, where) as rows:
+    with _rerun_sweep(spelled, directory, where) as rows:
         return _report_rerun(directory, manifest, stored, rows, as_json, check_answer)
 
 
@@ -339,21 +338,22 @@ def rerun(
         sweep = sweep_from_manifest(manifest)
         if is_retired(manifest):
             sweep = replace(sweep, study="")
-        with _run_in_temporary_directory(sweep, where) as rows:
-            second = select_rows_of_second_spellings(sweep, Results(directory).ordered())
-            repeated = [rerun_row(sweep, row) for row in second]
-            yield sort_rows_by_key([*rows, *repeated]) if repeated else rows
+        with _rerun_sweep(sweep, directory, where) as rows:
+            yield rows
 
 
 @contextmanager
-def _run_in_temporary_directory(sweep: Sweep, where: EngineConfig) -> Iterator[LazyRows]:
-    """Run a sweep, provide its rows, and then delete its results."""
+def _rerun_sweep(sweep: Sweep, directory: Path, where: EngineConfig) -> Iterator[Sequence[Row]]:
+    """Run the sweep of `directory` in a temporary directory, and provide its rows in key order."""
     from capray.commands.sweep_progress_and_report import TerminalProgress
 
     with tempfile.TemporaryDirectory() as folder:
         with closing(TerminalProgress()) as progress, temporary_results():
             results = run_sweep(sweep, Path(folder) / "again", where, progress=progress)
-        yield results.ordered()
+        rows = results.ordered()
+        second = select_rows_of_second_spellings(sweep, Results(directory).ordered())
+        repeated = [rerun_row(sweep, row) for row in second]
+        yield sort_rows_by_key([*rows, *repeated]) if repeated else rows
 
 
 def _rerun_single_trial(manifest: Manifest, engine: str, address: str | None) -> Row:

@@ -9,7 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 import capray
+from capray.commands.reproduce import check_stored_sweep
 from capray.errors import InputWarning
+from capray.ray_actors.engines.engine import EngineConfig
 from capray.reports.pages.sweep_page import prepare_summary_rows
 from capray.summaries.sweep_summary.point_table import group_trials_by_point
 from capray.sweep import grid
@@ -59,6 +61,8 @@ def test_results_with_rows_for_both_spellings_resume_and_reproduce(tmp_path, mon
     assert list(map(len, shown_points(resumed))) == [1]
     command = [sys.executable, "-m", "capray", "reproduce", tmp_path, "--engine", "local"]
     assert "all 2 trials were reproduced" in subprocess.check_output(command, text=True)
+    where = EngineConfig(engine="local")
+    assert check_stored_sweep(TWICE, tmp_path, where, as_json=False, fresh=False) == 0
 
 
 @pytest.mark.parametrize(
