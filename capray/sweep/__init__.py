@@ -2,8 +2,9 @@
 
 Start with `grid.py`, which defines a sweep, and `run.py`, which runs it. `results.py` reads a
 results directory, `results_writer.py` writes one, `trial_records.py` gets the record of a stored
-trial, `trial_requests.py` the requests of many, and `compare.py` compares two directories. `stats.py` computes the confidence intervals, and
-`user_measures.py` loads custom metrics. The folders have the steps of these modules:
+trial, `trial_requests.py` the requests of many, and `compare.py` compares two directories. `stats.py`
+computes the confidence intervals, and `user_measures.py` loads custom metrics. The folders have the
+steps of these modules:
 
 - `specification/` has the axes, the selection of configurations and the limits on a sweep's size.
 - `running/` has a sweep's stages, its engine, its rows, its progress and the estimate of its cost.

@@ -239,8 +239,8 @@ class Comparison:
             the configuration are tested together. `new_anomaly` marks an anomaly that the baseline
             lacks, and `in_every_pair` marks a metric that shows a large change with every seed.
             `verdict` sums up these flags in one word, such as `significant` or `tolerated`.
-            A value that is not judged, because the trials
-            differ in length, has the second result's relative length in `length_ratio`.
+            A value that is not judged, because the trials differ in length, has the second result's
+            relative length in `length_ratio`.
         spec_differences: A phrase for each parameter in which the specifications of the two results
             differ, such as the time after the heal. Any of them can explain a difference.
         caveats: The reasons why the comparison cannot rule out a regression, such as missing trials.
@@ -251,8 +251,7 @@ class Comparison:
         inexact_matches: A phrase for each pair of points whose durations are only similar, which
             is possible if a result is real or imported.
         overview: Clauses that say whether the results are identical or how many paired trials
-            differ, and that name different versions of capray and
-            the user's changed files.
+            differ, and that name different versions of capray and the user's changed files.
         pairs_agree: Whether the results have paired trials, and none of those pairs differs.
         has_unjudged_metric: Whether a metric that the caller named, a total or a custom fraction
             cannot be judged because the trials of the two results differ in length.

@@ -275,7 +275,8 @@ def plot_real_comparison(answers: Sequence[Answer], database: str) -> RangePlot:
     """Return a plot of the real and simulated values of the three metrics with the most answers."""
     counts = Counter((answer.measure, answer.title) for answer in answers)
     headings = dict(metric for metric, _ in counts.most_common(3))
-    caption = f"The figure shows {len(headings)} of the {len(counts)} metrics in the report."
-    caption = caption if len(headings) < len(counts) else ""
+    caption = ""
+    if len(headings) < len(counts):
+        caption = f"The figure shows {len(headings)} of the {len(counts)} metrics in the report."
     servers = "Simulated and real" if select_judged(answers) else "Simulated"
     return RangePlot(answers, headings, f"{servers} {database} servers", caption)

@@ -377,8 +377,8 @@ def build_curves(
     """Compute the curves figure from rows that have passed through `normalize_rows`.
 
     `metrics` defaults to the availability of each side, stale reads, lost writes, the time to
-    converge and the metrics that the sweep names.     `further_metrics` are appended to these, without duplicates. A metric gets no panels if its
-    column is in `excluded`, or if no trial has a value for it.
+    converge and the metrics that the sweep names. `further_metrics` are appended to these, without
+    duplicates. A metric gets no panels if its column is in `excluded`, or if no trial has a value for it.
 
     If `labels` is not empty, the figure has only those configurations. `overlay` says whether the
     configurations share their panels. By default they do if `metrics` or `by` is given and there
@@ -441,9 +441,8 @@ def _arrange(
     rows = [row for row in rows if not labels or line_label(row) in labels]
     if wants_rows(rows, manifest, x, by, overlay):
         in_rows = arrange_rows(rows, manifest, by)
-        if (
-            in_rows.names
-        ):  # A row's name no longer identifies a configuration, so neither may its colour.
+        if in_rows.names:
+            # A row's name no longer identifies a configuration, so neither may its colour.
             lines = [
                 it._replace(name=in_rows.names.get(it.label, it.name), style=_series_style(0))
                 for it in lines
