@@ -277,6 +277,7 @@ def test_the_brokers_decide_the_minimum_isr_without_eligible_leader_replicas(
         ("sentinel-master.txt", ["nodes", "topology", "failover-tool"]),
         ("sentinel-master-terminal.txt", ["nodes", "topology", "failover-tool"]),
         ("show-variables.txt", ["release"]),
+        ("show-variables-8.4.txt", ["release"]),
         ("rs-conf.txt", ["nodes"]),
         ("kafka-topics.txt", ["topics"]),
         ("describe-keyspace.cql", ["keyspaces"]),

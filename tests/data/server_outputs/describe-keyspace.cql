@@ -1,4 +1,4 @@
-WARNING: cqlsh was built against 5.0.0, but this server is 5.0.4.  All features may not work!
+WARNING: cqlsh was built against 5.0.0, but this server is 5.0.9.  All features may not work!
 
 CREATE KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': '3'}  AND durable_writes = true;
 
