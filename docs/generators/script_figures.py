@@ -9,7 +9,13 @@ from math import comb
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from capray.experiments import by_cluster_size, kafka, planned_restarts, zookeeper_minority
+from capray.experiments import (
+    by_cluster_size,
+    kafka,
+    planned_restarts,
+    redis_failover,
+    zookeeper_minority,
+)
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.reports.curves_file import load_curves, plot_curves
 from capray.summaries.curves.axes import Tick
@@ -110,6 +116,13 @@ def draw_restarts(results: Results, name: str = "plot") -> str:
         return plot.read_text(encoding="utf-8")
 
 
+def draw_redis_losses(results: Results) -> str:
+    """Draw the figure of redis_failover.py, which leaves out the script's baseline."""
+    script = redis_failover
+    labels = script.read_losses(results)["label"].unique().sort().to_list()
+    return draw_curves_svg(load_curves(results, script.METRICS, labels, script.TITLE))
+
+
 def draw_kafka(results: Results, is_wide: bool, colours: Mapping[str, str]) -> str:
     """Draw the fates of a hundred messages in each configuration of kafka.py."""
     means = results.summary("arrived_fraction", "lost_fraction")
@@ -128,6 +141,7 @@ def draw_kafka(results: Results, is_wide: bool, colours: Mapping[str, str]) -> s
 STORED_PLOTS = {
     "cluster-size": lambda results: draw_curves_svg(size_curves(results)),
     "planned-restarts": draw_restarts,
+    "ci-redis-failover": draw_redis_losses,
     "ci-zookeeper-minority": lambda results: draw_curves_svg(
         load_curves(results, **zookeeper_minority.FIGURE)
     ),
