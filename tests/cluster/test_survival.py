@@ -298,6 +298,11 @@ def can_be_interrupted() -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+def has_enough(kills: dict[str, int]) -> bool:
+    """Return whether each disturbance has happened. The two placements share `KILLS`."""
+    return sum(kills.values()) >= KILLS // 2 and all(kills.values())
+
+
 def run_sweep_with_kills(
     machines: Machines, directory: Path, placement: str, kills: dict[str, int]
 ) -> None:
@@ -322,9 +327,9 @@ def run_sweep_with_kills(
             while killer.rows() == before and time.monotonic() < until and driver.poll() is None:
                 time.sleep(0.05)
             time.sleep(2 * dice.random())
-            what = dice.choice(list(kills))
-            if driver.poll() is not None or killer.rows() > 240:  # Let the sweep end.
-                continue
+            what = dice.choice([it for it in kills if kills[it] == min(kills.values())])
+            if driver.poll() is not None or killer.rows() > 40 or has_enough(kills):
+                continue  # Let the sweep end.
             kills[what] += 1
             print(f"{placement}: {killer.rows()} rows, {what}", flush=True)
             if what == "driver killed":
@@ -347,14 +352,14 @@ def test_killing_drivers_and_machines_does_not_change_the_digest(
 ) -> None:
     import tomllib
 
-    (tmp_path / "survival.toml").write_text(TOML)
+    toml = TOML.replace("seeds = 130", "seeds = 26")  # A trial on actors takes much longer.
+    (tmp_path / "survival.toml").write_text(toml)
     expected = run_sweep(
-        sweep_from_dict(tomllib.loads(TOML), "survival"), tmp_path / "local", "local"
+        sweep_from_dict(tomllib.loads(toml), "survival"), tmp_path / "local", "local"
     ).digest()
     kills = {"driver killed": 0, "interrupted": 0, "machine killed": 0, "process killed": 0}
     turn = 0
-    # A faster machine fits fewer kills into one sweep. The two placements share `KILLS`.
-    while sum(kills.values()) < KILLS // 2 or not all(kills.values()):
+    while not has_enough(kills):  # A faster machine fits fewer kills into one sweep.
         turn += 1
         assert turn <= KILLS, f"only {kills} in {turn} sweeps"
         directory = tmp_path / f"{placement}-{turn}"
