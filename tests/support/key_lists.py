@@ -62,4 +62,5 @@ def assert_all_classified(server: str, own_keys: Iterable[str]) -> None:
     """
     own_keys, listed = set(own_keys), set(key_lists()[server].names)
     assert len(own_keys) > len(listed) / 2, "the server's own list was not read completely"
-    assert sorted(own_keys - listed) == [], f"classify these keys in {FOLDER.name}/{server}.toml"
+    missing = " ".join(sorted(own_keys - listed))
+    assert not missing, f"classify these keys in {FOLDER.name}/{server}.toml: {missing}"

@@ -8,14 +8,22 @@ import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 from generators.doc_pages import ROOT, code_blocks
-from support.real_servers import assert_kill_9_leaves_nothing, start_capray, successes_within
+from support.real_servers import (
+    SERVER_PATH,
+    assert_kill_9_leaves_nothing,
+    start_capray,
+    successes_within,
+)
 
 import capray
+from capray.addons.databases.redis.real_server import Redis
 from capray.addons.real_servers.engine import RealTrial, run_plan, run_side_by_side
 from capray.addons.real_servers.plan import plan_trial
+from capray.addons.real_servers.requirements import find_server
 from capray.errors import TrialsFailed
 from capray.record.stored_records import load_record
 from capray.scenario.scenario import from_dict
@@ -226,7 +234,8 @@ def test_the_manuals_custom_database_example_runs_and_reports_unknown_metrics_as
     (tmp_path / "short.toml").write_text('duration = "4s"\nquiet = "0s"')
     scenario = ("short.toml", "--policy", "rdbms", "--nodes", "2")
     options = ("--database", "single_redis:SingleRedis", "--json", "--out", "trial")
-    command = start_capray(tmp_path, "run", *scenario, *options)
+    redis = Path(find_server(Redis, SERVER_PATH, None, {})[0]["redis-server"])
+    command = start_capray(tmp_path, "run", *scenario, *options, "--server-path", redis.parent)
     answer = json.loads(command.communicate()[0])
     assert answer["real"]["server"].startswith("Redis without replicas ")
     assert answer["measurement"]["availability"] > 0
