@@ -1,6 +1,6 @@
 """PostgreSQL under Patroni, a rule of its source a test: patroni 3.0.2 and 4.1.5, ha.py, dcs/etcd3.py,
 postgresql/*.py. Times in the docstrings were measured with Patroni 3.0.2, PostgreSQL 15.20 and etcd
-3.4.23 on three hosts; the whole comparison is tests/addons/validation/test_postgres_failover.py's."""
+3.4.23 on three hosts; the whole comparison is in tests/addons/validation/test_real_patroni.py."""
 
 from typing import Any
 
