@@ -3,12 +3,12 @@ production?
 
     python experiments/production_latency.py --links ymmr wan --scale ci
 
-The script runs the nine-database sweep with latency distributions that Bailis et
-al. (PBS, VLDB 2012) fitted to databases at LinkedIn and Yammer and to a wide-area network. The
-partitions last 43 s and 90 s, as in GitHub's incidents of 2018 and 2012. Further durations are
-sampled from a lognormal fit of the repair times of software-related partitions in the CENIC network
-(Turner et al. 2010, median 2.7 min). `--durations` also accepts the distributions `cenic-software`
-and `incidents`.
+The script partitions Cassandra, ZooKeeper and a single server. Their links have the latency
+distributions that Bailis et al. (PBS, VLDB 2012) fitted to databases at LinkedIn and Yammer and to a
+wide-area network. The partitions last 43 s and 90 s, as in GitHub's incidents of 2018 and 2012.
+Further durations are sampled from a lognormal fit of the repair times of software-related partitions
+in the CENIC network (Turner et al. 2010, median 2.7 min). `--durations` also accepts the
+distributions `cenic-software` and `incidents`.
 
 To adapt a copy, edit the constants at its top.
 """
