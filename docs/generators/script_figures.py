@@ -9,13 +9,6 @@ from math import comb
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from capray.experiments import (
-    by_cluster_size,
-    kafka,
-    planned_restarts,
-    redis_failover,
-    zookeeper_minority,
-)
 from capray.plotting.curves.curves_svg import draw_curves_svg
 from capray.reports.curves_file import load_curves, plot_curves
 from capray.summaries.curves.axes import Tick
@@ -25,8 +18,15 @@ from capray.summaries.curves.panels import CurveLine, CurvePoint, Curves, Panel
 from capray.summaries.points.plot_series import Estimate
 from capray.sweep.results import Results
 from capray.sweep.specification.partition_side_sizes import side_sizes
+from capray.sweep.study_framework.scripts import load_script
 from generators.doc_pages import ROOT
 from generators.message_dots import MessageOutcomes, draw_messages
+
+by_cluster_size = load_script("by_cluster_size")
+kafka = load_script("kafka")
+planned_restarts = load_script("planned_restarts")
+redis_failover = load_script("redis_failover")
+zookeeper_minority = load_script("zookeeper_minority")
 
 REAL = ROOT / "results/real"
 REPLICAS = 3
@@ -77,7 +77,8 @@ def size_curves(results: Results) -> Curves:
     labels = {line.name: line.label for line in curves.series}
 
     def extend(panel: Panel) -> Panel:
-        column, points, markers = panel.metric.column, dict(panel.points), {}
+        column, points = panel.metric.column, dict(panel.points)
+        markers: dict[str, list[CurvePoint]] = {}
         third = points[labels[script.THIRD]]
         deployment = about[third[0].trials[0]["label"]]["deployment"]
         for row in (row for row in real if about[row["label"]]["deployment"] == deployment):
