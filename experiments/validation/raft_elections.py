@@ -29,8 +29,8 @@ ends without a leader after 60 s or after 2,500 times the largest timeout. If no
 first 30 elections finishes, no more are run, and only `unfinished` is reported. This happens with
 150-150 ms, where the servers always become candidates together.
 
-With `--splits` or `--scale ci`, it also measures the fraction of split votes with equal logs and a constant
-latency, and compares it with the closed form in section 9.2 of Ongaro's thesis.
+With `--splits` or `--scale ci`, the study also measures the fraction of split votes with equal logs and
+a constant latency, and compares it with the closed form in section 9.2 of Ongaro's thesis.
 
 To adapt a copy, edit the constants at its top. Only the scenario above is compared with the paper.
 

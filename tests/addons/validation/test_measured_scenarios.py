@@ -43,6 +43,7 @@ SCRIPTS: dict[str, tuple[int, dict[str, Any]]] = {
 }
 FEW_POINTS = {
     "kafka_cuts": "--only leader_10",
+    "raft_elections": "--scale default",  # The scale ci also compares split votes with a formula.
     "real_locks": "--policy etcd",
     "real_minority": "--policy redis",
     "real_mysql": "--only innodb",

@@ -69,6 +69,8 @@ UNSETTLED = {
     "divergence_final": 0.5,
 }
 SPARSE = {f"outage_unresolved_{kind}": True for kind in ("read", "write")}
+# A node's gap is measured exactly whatever the shards did, so it needs no mark and gets another value.
+OTHER_GAP = {NODE_GAP: 48 * SECOND}
 NO_WRITE = {"availability_write": 0.0}
 STATES = {
     "large": State(),
@@ -84,9 +86,8 @@ STATES = {
     "unchecked": State({"unchecked_writes": "keys expire"}, resembles="exact"),
     "unavailable": State({"unavailable_writes": 5}, resembles="exact"),
     "since start": State({"loss_reaches_start": True}, resembles="exact"),
-    # The node's gap is an upper bound by its title, so it needs no mark and gets another value.
-    "sparse": State(SPARSE | {NODE_GAP: 48 * SECOND}, resembles="exact"),
-    "no upper bound": State({LACKS_UPPER_BOUND: True}, resembles="exact"),
+    "sparse": State(SPARSE | OTHER_GAP, resembles="exact"),
+    "no upper bound": State({LACKS_UPPER_BOUND: True} | OTHER_GAP, resembles="exact"),
     "never ended": State(unended=OUTAGES, resembles="exact"),
     "node never wrote": State(SLOWER_NODE, unended=NODE_OUTAGE, resembles="slower node"),
     "node unsettled": State(SLOWER_NODE | UNSETTLED, resembles="slower node"),
