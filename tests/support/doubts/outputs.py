@@ -14,6 +14,7 @@ from collections.abc import Callable, Hashable, Sequence
 from importlib import import_module
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from .faults import Texts, can_skip
 from .real_trials import copy_first_schedule, simulate_locally
@@ -103,6 +104,7 @@ class OverwrittenTrials:
         measures = import_module("capray.measures.measure")
         self._measure = measures.measure_trial
         measures.measure_trial = self.measure
+        import_module("capray").measure = self.measure_for_script
         trial = import_module("capray.simulation.trial")
         self._simulate = trial.simulate
         trial.simulate = self.simulate
@@ -125,6 +127,16 @@ class OverwrittenTrials:
     def measure(self, seen: Any) -> Any:
         row = self._call_once((id(seen.record), repr(seen.needs)), self._measure, seen)
         return overwrite(type(row)(row), self.fixed_states.get(seen.record.scenario, self.state))
+
+    def measure_for_script(self, record: Any) -> Any:
+        """Measure a record for a script's own metric, whose values no state changes.
+
+        members.py measures a part of each trial, and stores both bounds of its outage as columns of
+        their own. tests/experiments/test_database_scripts.py checks how it words them.
+        """
+        measures = import_module("capray.measures.measure")
+        with patch.object(measures, "measure_trial", self._measure):
+            return measures.measure(record)
 
     def count_windows(self, scenario: Any, seen: Any) -> Any:
         return self._call_once(id(seen.record), self._count_windows, scenario, seen)
