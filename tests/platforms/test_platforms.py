@@ -132,12 +132,12 @@ def test_half_a_cpu_and_a_small_dev_shm_suffice(container, tmp_path, local_diges
     assert sweep(tmp_path, program=program) == local_digest
 
 
-def test_two_gigabytes_refuse_41_node_actors_with_an_option_that_works(container, tmp_path):
+def test_two_gigabytes_refuse_61_node_actors_with_an_option_that_works(container, tmp_path):
     program = container(
         "mount -t tmpfs cgroup /sys/fs/cgroup; (cd /sys/fs/cgroup; echo 2147483648 > memory.max; "
         r"echo 0 > memory.current; printf '%s 0\n' anon shmem inactive_file active_file > memory.stat)"
     )
-    options = "--engine actors --policy cp --nodes 3,41 --durations 5s --seeds 1"
+    options = "--engine actors --policy cp --nodes 3,61 --durations 5s --seeds 1"
     command = [*program, "experiment", "cap_tradeoff", *options.split()]
     refusal = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert refusal.returncode == 2
